@@ -321,12 +321,17 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     await checkAccessibility()
     await tab('Summary').click()
     await page.getByText('mount -t glusterfs -o credentials=').waitFor()
-    await page.getByText('it includes other volumes').waitFor()
+    await page.getByText('It needs Ashlar’s client').waitFor()
     await link('Access').click()
     await button('Create client').click()
     await page.getByRole('textbox', { name: 'Name' }).fill('web1')
     await page.getByRole('textbox', { name: 'Volumes' }).fill('photos')
     await button('Create').click()
+    await link('Download web1.pem').waitFor()
+    await page.keyboard.press('Escape')
+    await page.goBack()
+    await heading('photos').waitFor({ state: 'attached' })
+    await page.goForward()
     const [download] = await Promise.all([
       page.waitForEvent('download'),
       link('Download web1.pem').click(),
@@ -527,14 +532,15 @@ describe.skipIf(skipped !== undefined)('the console', () => {
     await button('Done').click()
     await button('Log out').click()
     await logIn(token)
-    await heading('Page not found').waitFor()
+    await page.getByText('No clients.').waitFor()
+    expect(await page.getByRole('main').getByRole('region').count()).toBe(1)
     await visit('/volumes/photos')
     await page.getByText('Bricks online3 of 3').waitFor()
     await page.getByText('No other site has the files.').waitFor()
     const controls = page.getByRole('main').getByRole('button')
     expect(await controls.count()).toBe(await button('Copy').count())
     await pool.call('DELETE', '/v1/tokens/viewer')
-    await button('Log in').waitFor()
+    await page.getByText('Your session has ended.').waitFor()
   })
 
   test('without quorum, has a first problem that names the servers and the unavailable files', async () => {

@@ -43,9 +43,6 @@ export const useLogTail = (name: string, brick: string) =>
   usePolled(SLOW, 'getBrickLogTails', { name, query: { brick } })
 export const useProtection = (volume?: string) =>
   usePolled(SLOW, 'listProtection', { query: { volume } })
-/** Each request probes the bricks' file systems. */
-export const useProtectPlan = (name: string, secure: boolean) =>
-  usePolled(false, 'planProtection', { name, body: { secure } })
 export const useBitrot = (name: string) => usePolled(LIST, 'getBitrot', { name })
 export const useCheck = (name: string) => usePolled(LIST, 'getCheck', { name })
 export const useQuota = (name: string) => usePolled(SLOW, 'getQuota', { name })

@@ -1,10 +1,10 @@
 /** The session: login, logout, and the caller's role. */
 
 import type { SessionView } from '@ashlar/contract'
-import { useQuery, type UseQueryResult } from '@tanstack/react-query'
+import { skipToken, useQuery, type UseQueryResult } from '@tanstack/react-query'
 import { createContext, use } from 'react'
 import { call } from './client.ts'
-import { SESSION_KEY, setSession } from './query-client.ts'
+import { SESSION_KEY, SESSION_LOST_KEY, setSession } from './query-client.ts'
 
 export const SessionContext = createContext<SessionView | null>(null)
 
@@ -20,6 +20,10 @@ export function useSession(): UseQueryResult<SessionView | null> {
     queryFn: (): Promise<SessionView | null> => call('getSession'),
     staleTime: Infinity,
   })
+}
+
+export function useIsSessionLost(): boolean {
+  return useQuery<boolean>({ queryKey: SESSION_LOST_KEY, queryFn: skipToken }).data === true
 }
 
 export async function logIn(token: string): Promise<void> {

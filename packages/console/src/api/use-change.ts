@@ -1,7 +1,8 @@
 /** Requests that change something: each reports its outcome and refreshes the page's data. */
 
 import { notifications } from '@mantine/notifications'
-import { useMutation, type UseMutationResult } from '@tanstack/react-query'
+import { useMutation } from '@tanstack/react-query'
+import { type RefObject, useEffect, useRef } from 'react'
 import { queryClient } from './query-client.ts'
 
 const SUCCESS_SHOWN_MS = 4000
@@ -13,9 +14,21 @@ export interface Change<T> {
   readonly onDone?: (reply: T) => void
 }
 
-/** The caller shows the error. */
-export function useChange<T>({ run, done, onDone }: Change<T>): UseMutationResult<T, Error, void> {
-  return useMutation({
+export interface RunningChange {
+  /** Does nothing while the change runs. */
+  readonly start: () => void
+  readonly isPending: boolean
+  readonly error: Error | null
+  /** Forgets the error. */
+  readonly dismiss: () => void
+}
+
+/** The caller shows the error. If the caller is no longer on the page, a notification does. */
+export function useChange<T>({ run, done, onDone }: Change<T>): RunningChange {
+  // `isPending` changes only with the next render, which a second click can precede.
+  const isRunning = useRef(false)
+  const isShown = useIsShown()
+  const { mutate, reset, isPending, error } = useMutation({
     mutationFn: async () => run(),
     onSuccess: reply => {
       const message = typeof done === 'function' ? done(reply) : done
@@ -25,9 +38,39 @@ export function useChange<T>({ run, done, onDone }: Change<T>): UseMutationResul
         notifications.show({ color: 'yellow', message: warning, autoClose: false })
       onDone?.(reply)
     },
-    // A failed request may have changed something too.
-    onSettled: () => void queryClient.invalidateQueries({ queryKey: ['api'] }),
+    onError: failure => {
+      if (!isShown.current) notifyFailure(failure)
+    },
+    onSettled: () => {
+      isRunning.current = false
+      // A failed request may have changed something too.
+      void queryClient.invalidateQueries({ queryKey: ['api'] })
+    },
   })
+  return {
+    start: () => {
+      if (isRunning.current) return
+      isRunning.current = true
+      mutate()
+    },
+    isPending,
+    error,
+    dismiss: () => {
+      if (error !== null) reset()
+    },
+  }
+}
+
+/** Whether the component is still mounted, for the callbacks of a request. */
+export function useIsShown(): RefObject<boolean> {
+  const isShown = useRef(true)
+  useEffect(() => {
+    isShown.current = true
+    return () => {
+      isShown.current = false
+    }
+  }, [])
+  return isShown
 }
 
 export function notifyFailure(error: Error): void {

@@ -40,8 +40,12 @@ export function App() {
               <Route path="/jobs" component={JobsPage} />
               <Route path="/events" component={EventsPage} />
               <Route path="/options" component={PoolOptionsPage} />
-              {session.role === 'admin' && <Route path="/create-volume" component={WizardPage} />}
-              {session.role === 'admin' && <Route path="/access" component={AccessPage} />}
+              {session.role === 'admin' && (
+                <Route path="/create-volume/:step?">
+                  {({ step }) => <WizardPage step={step} />}
+                </Route>
+              )}
+              <Route path="/access" component={AccessPage} />
               <Route>
                 <Page
                   title="Page not found"

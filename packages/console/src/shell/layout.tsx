@@ -15,8 +15,8 @@ export function Layout({ session, children }: { session: SessionView; children: 
   const [menuOpen, menu] = useDisclosure()
   const main = useRef<HTMLElement>(null)
   const [location] = useLocation()
-  // Without the tab, so that switching tabs by keyboard keeps the focus on them.
-  const page = location.split('/', 3).join('/')
+  // Without a volume's tab or the wizard's step, which keep the focus or set it themselves.
+  const page = location.split('/', location.startsWith('/create-volume') ? 2 : 3).join('/')
   useDidUpdate(() => {
     menu.close()
     main.current?.focus({ preventScroll: true })

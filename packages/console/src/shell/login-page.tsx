@@ -3,9 +3,11 @@
 import { Button, Center, Stack, Text, TextInput, Title } from '@mantine/core'
 import { useDocumentTitle } from '@mantine/hooks'
 import { useState } from 'react'
-import { logIn } from '../api/session.ts'
+import { logIn, useIsSessionLost } from '../api/session.ts'
 import { useChange } from '../api/use-change.ts'
 import { Command } from '../ui/command.tsx'
+import { Form } from '../ui/form.tsx'
+import { Notice } from '../ui/notice.tsx'
 import { Panel } from '../ui/panel.tsx'
 import { Brand } from './brand.tsx'
 
@@ -13,6 +15,7 @@ export function LoginPage() {
   useDocumentTitle('Log in · Ashlar')
   const [token, setToken] = useState('')
   const login = useChange({ run: () => logIn(token) })
+  const isSessionLost = useIsSessionLost()
   return (
     <Center component="main" mih="90vh" p="md">
       <Stack w={440} maw="100%" gap="xl">
@@ -20,14 +23,15 @@ export function LoginPage() {
           <Brand size={40} />
         </Center>
         <Panel>
-          <form
-            onSubmit={event => {
-              event.preventDefault()
-              login.mutate()
-            }}
-          >
+          <Form onSubmit={login.start}>
             <Stack p="xs">
               <Title fz="lg">Log in to this pool</Title>
+              {isSessionLost && (
+                <Notice tone="info">
+                  Your session has ended. That happens after 12 hours, when glusterd restarts, and
+                  when the token is revoked.
+                </Notice>
+              )}
               <TextInput
                 label="Token"
                 type="password"
@@ -48,7 +52,7 @@ export function LoginPage() {
               </Text>
               <Command text="gluster api token create NAME admin" />
             </Stack>
-          </form>
+          </Form>
         </Panel>
       </Stack>
     </Center>

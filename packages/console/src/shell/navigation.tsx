@@ -12,7 +12,6 @@ import {
 } from 'lucide-react'
 import { Link, useLocation } from 'wouter'
 import { usePool } from '../api/queries.ts'
-import { useIsAdmin } from '../api/session.ts'
 import { Status } from '../ui/status.tsx'
 
 const LINKS = [
@@ -23,17 +22,16 @@ const LINKS = [
   { path: '/jobs', label: 'Jobs', Icon: ListChecks },
   { path: '/events', label: 'Events', Icon: ScrollText },
   { path: '/options', label: 'Pool options', Icon: SlidersHorizontal },
-  { path: '/access', label: 'Access', Icon: KeyRound, adminOnly: true },
+  { path: '/access', label: 'Access', Icon: KeyRound },
 ]
 
 export function Navigation() {
   const [location] = useLocation()
-  const isAdmin = useIsAdmin()
   const { data: pool } = usePool()
   const section = location.split('/', 2).join('/')
   return (
     <nav aria-label="Pages">
-      {LINKS.filter(({ adminOnly }) => isAdmin || !adminOnly).map(({ path, label, Icon }) => (
+      {LINKS.map(({ path, label, Icon }) => (
         <Link
           key={path}
           href={path}

@@ -1,11 +1,16 @@
 /** Holds the one open dialog above the pages, so that it outlives the row or menu that opened it. */
 
 import { Button, type ButtonProps } from '@mantine/core'
+import { useDidUpdate } from '@mantine/hooks'
 import { createContext, type ReactNode, use, useRef, useState } from 'react'
+import { useLocation } from 'wouter'
 import { useIsAdmin } from '../api/session.ts'
 
-/** Opens a dialog in place of the current one; null closes it. */
-type ShowDialog = (dialog: ReactNode) => void
+/**
+ * Opens a dialog in place of the current one; null closes it. A dialog also closes when the page
+ * changes, unless it is `lasting`: a secret cannot be shown again.
+ */
+type ShowDialog = (dialog: ReactNode, options?: { readonly lasting: boolean }) => void
 
 const DialogContext = createContext<ShowDialog>(() => undefined)
 
@@ -16,7 +21,13 @@ export function useShowDialog(): ShowDialog {
 export function DialogHost({ children }: { children: ReactNode }) {
   const [dialog, setDialog] = useState<ReactNode>(null)
   const opener = useRef<HTMLElement>(null)
-  const show: ShowDialog = next => {
+  const isLasting = useRef(false)
+  const [location] = useLocation()
+  useDidUpdate(() => {
+    if (!isLasting.current) setDialog(null)
+  }, [location])
+  const show: ShowDialog = (next, options) => {
+    isLasting.current = options?.lasting === true
     if (dialog === null) opener.current = focusedControl()
     setDialog(next)
     if (next === null) requestAnimationFrame(() => opener.current?.focus())

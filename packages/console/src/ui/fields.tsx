@@ -27,10 +27,11 @@ export function useCheck(initial = false) {
   }
 }
 
-export function ForceCheckbox(props: ReturnType<typeof useCheck>) {
+export function ForceCheckbox(props: ReturnType<typeof useCheck> & { description?: string }) {
   return (
     <Checkbox
       label="Force"
+      data-field="force"
       description="Accept bricks on the root file system, or several of one set on one server."
       {...props}
     />
@@ -44,9 +45,18 @@ export interface Size {
   readonly unit: (typeof UNITS)[number]
 }
 
-/** A typed unit overrides the selected one. Throws ValueError. */
+/** A typed unit overrides the selected one. Throws unless it is a size above 0. */
 export function sizeBytes({ amount, unit }: Size): number {
-  return readSize(amount, unit)
+  const bytes = readSize(amount, unit)
+  if (bytes === 0) throw new Error('The size must be more than 0.')
+  return bytes
+}
+
+/** In the largest unit that keeps the amount whole. */
+export function sizeOf(bytes: number): Size {
+  const amounts = UNITS.map((unit, n) => ({ amount: bytes / 1024 ** (n + 2), unit }))
+  const whole = amounts.findLast(({ amount }) => Number.isInteger(amount))
+  return whole ? { ...whole, amount: String(whole.amount) } : { amount: `${bytes} B`, unit: 'MiB' }
 }
 
 /** A text field, because a browser's number field drops the comma of `1,5`. */

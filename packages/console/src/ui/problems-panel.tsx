@@ -6,6 +6,7 @@ import { Button, Group, Stack, Text } from '@mantine/core'
 import { useDisclosure } from '@mantine/hooks'
 import { Link, useLocation } from 'wouter'
 import { send } from '../api/client.ts'
+import { useIsAdmin } from '../api/session.ts'
 import { count } from '../format.ts'
 import { ChangeButton } from './change-button.tsx'
 import { Command } from './command.tsx'
@@ -135,7 +136,8 @@ function Consequences(props: { problems: readonly HealthProblem[]; partial: bool
 function DetailsLink({ cause }: { cause: ProblemCause }) {
   const [location] = useLocation()
   const [path, label] = detailsOf(cause) ?? []
-  if (path === undefined || path === location) return null
+  const isAdmin = useIsAdmin()
+  if (path === undefined || path === location || (path === '/access' && !isAdmin)) return null
   return (
     <Button component={Link} href={path} size="xs" variant="default">
       {label}
@@ -144,6 +146,7 @@ function DetailsLink({ cause }: { cause: ProblemCause }) {
 }
 
 function detailsOf({ code, volume, serverId, remedy }: ProblemCause): [string, string] | undefined {
+  if (code === 'ALERTS_FAILING') return ['/access', 'Show destinations']
   if (code === 'SERVERS_DOWN') return ['/servers', 'Show servers']
   if (volume === undefined || code === 'SERVER_MAINTENANCE')
     return serverId === undefined ? undefined : [serverPath(serverId), 'Show server']

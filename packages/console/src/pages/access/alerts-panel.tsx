@@ -22,9 +22,19 @@ const ADDED = 'The destination is added. Test it now.'
 const COLUMNS: readonly Column<AlertDestination>[] = [
   {
     title: 'Destination',
-    cell: ({ kind, target }) => (
-      <Stacked below={kind === 'mail' ? 'Mail' : CHAT_TITLES[kind]}>{target}</Stacked>
+    cell: ({ kind, name, target }) => (
+      <Stacked
+        below={[kind === 'mail' ? 'Mail' : CHAT_TITLES[kind], name && target]
+          .filter(Boolean)
+          .join(', ')}
+      >
+        {name ?? target}
+      </Stacked>
     ),
+  },
+  {
+    title: 'ID',
+    cell: ({ id, created }) => <Stacked below={`Added ${formatTime(created)}`}>{id}</Stacked>,
   },
   { title: 'Gets', cell: ({ severity }) => SEVERITIES[severity] },
   { title: 'Last delivery', cell: destination => <LastAttempt {...destination} /> },
@@ -85,6 +95,7 @@ function AuthorityInput(field: ReturnType<typeof useText>) {
   return (
     <Textarea
       label="Private authority"
+      data-field="authority"
       description="Its PEM certificate, unless the pool's servers trust it already."
       rows={2}
       {...field}
@@ -92,13 +103,27 @@ function AuthorityInput(field: ReturnType<typeof useText>) {
   )
 }
 
+function NameInput(field: ReturnType<typeof useText>) {
+  return (
+    <TextInput
+      label="Name"
+      data-field="name"
+      description="To tell it from the others, such as its channel or its team."
+      autoComplete="off"
+      {...field}
+    />
+  )
+}
+
 function MailDialog() {
+  const name = useText()
   const [to, from, host, port] = [useText(), useText(), useText(), useText()]
   const [user, password, authority] = [useText(), useText(), useText()]
   const [security, severity, helo] = [useText('starttls'), useText('warning'), useText()]
   const encrypted = security.value !== 'none'
   const body: AlertSettings = {
     kind: 'mail',
+    name: name.value.trim() || undefined,
     severity: severity.value as AlertSettings['severity'],
     to: to.value.match(/[^\s,;]+/g) ?? [],
     from: from.value.trim() || undefined,
@@ -121,6 +146,7 @@ function MailDialog() {
     >
       <TextInput
         label="Recipients"
+        data-field="to"
         description="Addresses, between commas."
         required
         data-autofocus
@@ -129,30 +155,43 @@ function MailDialog() {
       <Group grow align="flex-start">
         <TextInput
           label="Sender"
+          data-field="from"
           placeholder={encrypted && user.value.includes('@') ? user.value : 'The first recipient'}
           {...from}
         />
         <NativeSelect label="Send" data={choices(SEVERITIES)} {...severity} />
       </Group>
       <Group grow align="flex-start">
-        <TextInput label="SMTP server" required spellCheck={false} {...host} />
-        <TextInput label="Greeting (EHLO)" placeholder="Each server's name" {...helo} />
+        <TextInput label="SMTP server" data-field="host" required spellCheck={false} {...host} />
+        <TextInput
+          label="Greeting (EHLO)"
+          data-field="helo"
+          placeholder="Each server's name"
+          {...helo}
+        />
       </Group>
       <Group grow align="flex-start">
         <NativeSelect label="Security" data={choices(SECURITIES)} {...security} />
         <TextInput
           label="Port"
+          data-field="port"
           placeholder="The usual one"
           inputMode="numeric"
           pattern="\d*"
           {...port}
         />
       </Group>
+      <NameInput {...name} />
       {encrypted && (
         <>
           <Group grow align="flex-start">
-            <TextInput label="User" autoComplete="off" {...user} />
-            <PasswordInput label="Password" autoComplete="new-password" {...password} />
+            <TextInput label="User" data-field="user" autoComplete="off" {...user} />
+            <PasswordInput
+              label="Password"
+              data-field="password"
+              autoComplete="new-password"
+              {...password}
+            />
           </Group>
           <AuthorityInput {...authority} />
         </>
@@ -163,9 +202,10 @@ function MailDialog() {
 
 function ChatDialog() {
   const [kind, authority] = [useText('slack'), useText()]
-  const [url, severity] = [useText(), useText('warning')]
+  const [url, name, severity] = [useText(), useText(), useText('warning')]
   const body = {
     kind: kind.value as ChatKind,
+    name: name.value.trim() || undefined,
     authority: authority.value || undefined,
     url: url.value,
     severity: severity.value as AlertSettings['severity'],
@@ -180,19 +220,21 @@ function ChatDialog() {
       <NativeSelect label="Service" data={choices(CHAT_TITLES)} {...kind} />
       <TextInput
         label="Webhook URL"
+        data-field="url"
         description="An incoming webhook, a workflow of Teams, or a topic of ntfy. It is not shown again."
         type="url"
         required
         data-autofocus
         {...url}
       />
+      <NameInput {...name} />
       <NativeSelect label="Send" data={choices(SEVERITIES)} {...severity} />
       <AuthorityInput {...authority} />
     </ChangeDialog>
   )
 }
 
-function DeleteDialog({ id, target }: AlertDestination) {
+function DeleteDialog({ id, name, target }: AlertDestination) {
   return (
     <ChangeDialog
       destructive
@@ -201,7 +243,9 @@ function DeleteDialog({ id, target }: AlertDestination) {
       run={() => call('deleteAlertDestination', { id })}
       done="The destination is deleted."
     >
-      <Text>No more alerts will go to {target}.</Text>
+      <Text>
+        No more alerts will go to {name ?? target} (ID {id}).
+      </Text>
     </ChangeDialog>
   )
 }

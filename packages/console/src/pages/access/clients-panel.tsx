@@ -1,19 +1,20 @@
 /** Lists, creates and revokes the clients of secure volumes. */
 
 import type { ClientView, CreatedClient } from '@ashlar/contract'
-import { Button, Checkbox, Group, Modal, Stack, Text, TextInput } from '@mantine/core'
+import { Button, Checkbox, Text, TextInput } from '@mantine/core'
 import { call } from '../../api/client.ts'
 import { useClients } from '../../api/queries.ts'
 import { formatTime } from '../../format.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
-import { Command } from '../../ui/command.tsx'
 import { type Column, DataTable } from '../../ui/data-table.tsx'
 import { DialogButton, useShowDialog } from '../../ui/dialogs.tsx'
 import { useCheck, useText } from '../../ui/fields.tsx'
 import { Loaded } from '../../ui/loaded.tsx'
+import { MountCommand } from '../../ui/mount-command.tsx'
 import { Notice } from '../../ui/notice.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { Status } from '../../ui/status.tsx'
+import { OneTimeDialog } from './secret-dialog.tsx'
 
 const COLUMNS: readonly Column<ClientView>[] = [
   { title: 'Name', cell: ({ name }) => <Text fw={520}>{name}</Text> },
@@ -82,37 +83,35 @@ function CreateDialog() {
       title="Create a client"
       submit="Create"
       run={() => call('createClient', { body })}
-      onDone={client => show(<CredentialsDialog client={client} />)}
+      onDone={client => show(<CredentialsDialog client={client} />, { lasting: true })}
     >
-      <TextInput label="Name" required data-autofocus {...name} />
-      <TextInput label="Volumes" description="Separated by commas." required {...volumes} />
+      <TextInput label="Name" data-field="name" required data-autofocus {...name} />
+      <TextInput
+        label="Volumes"
+        data-field="volumes"
+        description="Separated by commas."
+        required
+        {...volumes}
+      />
       <Checkbox label="Read-only" description="The bricks refuse every change." {...readOnly} />
     </ChangeDialog>
   )
 }
 
 function CredentialsDialog({ client: { name, volumes, credentials } }: { client: CreatedClient }) {
-  const show = useShowDialog()
-  const close = () => show(null)
   const file = `${name}.pem`
   const href = `data:application/x-pem-file,${encodeURIComponent(credentials)}`
+  const download = (
+    <Button component="a" download={file} href={href} data-autofocus>
+      Download {file}
+    </Button>
+  )
   return (
-    <Modal opened size={560} title={`Client ${name}`} onClose={close} closeOnClickOutside={false}>
-      <Stack>
-        <Notice tone="warning">Download the file now. The pool does not store its key.</Notice>
-        <Command
-          text={`mount -t glusterfs -o credentials=/etc/ashlar/${file} ${location.hostname}:/${volumes[0]} /mnt`}
-        />
-        <Group justify="flex-end" gap="xs">
-          <Button variant="default" onClick={close}>
-            Done
-          </Button>
-          <Button component="a" download={file} href={href}>
-            Download {file}
-          </Button>
-        </Group>
-      </Stack>
-    </Modal>
+    <OneTimeDialog title={`Client ${name}`} action={download}>
+      <Notice tone="warning">Download the file now. The pool does not store its key.</Notice>
+      <Text>Save it in /etc/ashlar on a host that has Ashlar’s client, and run as root:</Text>
+      <MountCommand name={volumes[0] ?? ''} client={name} />
+    </OneTimeDialog>
   )
 }
 

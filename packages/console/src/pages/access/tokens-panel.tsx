@@ -9,13 +9,13 @@ import { SessionContext } from '../../api/session.ts'
 import { formatTime } from '../../format.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { type Column, DataTable } from '../../ui/data-table.tsx'
-import { DialogButton, useShowDialog } from '../../ui/dialogs.tsx'
+import { DialogButton } from '../../ui/dialogs.tsx'
 import { useText } from '../../ui/fields.tsx'
 import { Loaded } from '../../ui/loaded.tsx'
 import { Notice } from '../../ui/notice.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { Status } from '../../ui/status.tsx'
-import { SecretDialog } from './secret-dialog.tsx'
+import { useShowSecret } from './secret-dialog.tsx'
 
 const COLUMNS: readonly Column<TokenView>[] = [
   { title: 'Name', cell: ({ name }) => <Text fw={520}>{name}</Text> },
@@ -63,7 +63,7 @@ export function TokensPanel() {
 }
 
 function CreateDialog() {
-  const show = useShowDialog()
+  const showSecret = useShowSecret()
   const name = useText()
   const volume = useText()
   const [role, setRole] = useState<Role>('read-only')
@@ -76,12 +76,11 @@ function CreateDialog() {
           body: { name: name.value, role, volume: role === 'quota' ? volume.value : undefined },
         })
       }
-      onDone={created =>
-        show(<SecretDialog title={`Token ${created.name}`} secret={created.token} />)
-      }
+      onDone={created => showSecret(`Token ${created.name}`, created.token)}
     >
       <TextInput
         label="Name"
+        data-field="name"
         description="It appears in the audit log."
         required
         data-autofocus
@@ -102,7 +101,7 @@ function CreateDialog() {
           <Radio value="admin" label="Admin" description="As powerful as root on the servers." />
         </Stack>
       </Radio.Group>
-      {role === 'quota' && <TextInput label="Volume" required {...volume} />}
+      {role === 'quota' && <TextInput label="Volume" data-field="volume" required {...volume} />}
     </ChangeDialog>
   )
 }

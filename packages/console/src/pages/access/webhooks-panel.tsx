@@ -6,12 +6,12 @@ import { call } from '../../api/client.ts'
 import { useWebhooks } from '../../api/queries.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { type Column, DataTable, Stacked } from '../../ui/data-table.tsx'
-import { DialogButton, useShowDialog } from '../../ui/dialogs.tsx'
+import { DialogButton } from '../../ui/dialogs.tsx'
 import { useText } from '../../ui/fields.tsx'
 import { Loaded } from '../../ui/loaded.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { Status } from '../../ui/status.tsx'
-import { SecretDialog } from './secret-dialog.tsx'
+import { useShowSecret } from './secret-dialog.tsx'
 import { TestButton } from './test-button.tsx'
 
 const SEVERITIES = [
@@ -23,7 +23,7 @@ const SEVERITIES = [
 const COLUMNS: readonly Column<WebhookView>[] = [
   {
     title: 'URL',
-    cell: hook => <Stacked below={selectionText(hook)}>{hook.url}</Stacked>,
+    cell: hook => <Stacked below={`${selectionText(hook)} · ID ${hook.id}`}>{hook.url}</Stacked>,
   },
   { title: 'Deliveries', cell: hook => <Deliveries hook={hook} /> },
   {
@@ -77,7 +77,7 @@ function Deliveries({ hook: { deliveries } }: { hook: WebhookView }) {
 }
 
 function AddDialog() {
-  const show = useShowDialog()
+  const showSecret = useShowSecret()
   const target = useText()
   const events = useText()
   const severity = useText('info')
@@ -94,11 +94,12 @@ function AddDialog() {
           },
         })
       }
-      onDone={({ secret }) => show(<SecretDialog title="Key of the signatures" secret={secret} />)}
+      onDone={({ secret }) => showSecret('Key of the signatures', secret)}
     >
-      <TextInput label="URL" type="url" required data-autofocus {...target} />
+      <TextInput label="URL" data-field="url" type="url" required data-autofocus {...target} />
       <TextInput
         label="Events"
+        data-field="events"
         description="Names such as PROBLEM_RAISED, separated by commas. Empty: all events."
         {...events}
       />
@@ -116,7 +117,9 @@ function DeleteDialog({ hook }: { hook: WebhookView }) {
       run={() => call('deleteWebhook', { id: hook.id })}
       done="The webhook is deleted."
     >
-      <Text>{hook.url} will receive no more events.</Text>
+      <Text>
+        {hook.url} (ID {hook.id}) will receive no more events.
+      </Text>
     </ChangeDialog>
   )
 }

@@ -1,21 +1,21 @@
 /** A volume's sessions of geo-replication, or its role as a secondary. */
 
 import type { GeoSecondary, GeoSession, GeoStatus } from '@ashlar/contract'
-import { Checkbox, Group, Stack, Text, TextInput } from '@mantine/core'
+import { Group, Stack, Text, TextInput } from '@mantine/core'
 import { call } from '../../api/client.ts'
 import { useGeoReplication } from '../../api/queries.ts'
 import { count, formatDuration, formatTime } from '../../format.ts'
 import { ChangeButton } from '../../ui/change-button.tsx'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { type Column, DataTable } from '../../ui/data-table.tsx'
-import { DialogButton, useShowDialog } from '../../ui/dialogs.tsx'
-import { useCheck, useText } from '../../ui/fields.tsx'
+import { DialogButton } from '../../ui/dialogs.tsx'
+import { ForceCheckbox, useCheck, useText } from '../../ui/fields.tsx'
 import { Loaded } from '../../ui/loaded.tsx'
 import { Notice } from '../../ui/notice.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { Status, type Tone } from '../../ui/status.tsx'
-import { SecretDialog } from '../access/secret-dialog.tsx'
-import { FailbackDialog, SettingsDialog } from './session-dialogs.tsx'
+import { useShowSecret } from '../access/secret-dialog.tsx'
+import { CreateDialog, FailbackDialog, SettingsDialog } from './session-dialogs.tsx'
 
 const TONES: Partial<Record<GeoStatus, Tone>> = {
   Active: 'ok',
@@ -25,7 +25,7 @@ const TONES: Partial<Record<GeoStatus, Tone>> = {
 
 /** The commands that each state allows, with their labels. */
 const COMMANDS = {
-  paired: [['create', 'Create']],
+  paired: [],
   created: [
     ['start', 'Start'],
     ['delete', 'Delete'],
@@ -135,6 +135,11 @@ function Actions({ session }: { session: GeoSession }) {
           {label}
         </ChangeButton>
       ))}
+      {state === 'paired' && (
+        <DialogButton size="xs" variant="default" dialog={<CreateDialog session={session} />}>
+          Create
+        </DialogButton>
+      )}
       {state !== 'paired' && state !== 'foreign' && (
         <DialogButton size="xs" variant="default" dialog={<SettingsDialog session={session} />}>
           Settings
@@ -170,8 +175,7 @@ function PromoteDialog({ name }: { name: string }) {
       done={`${name} is writable.`}
     >
       <Text>The volume becomes writable, and refuses all further changes of its primary.</Text>
-      <Checkbox
-        label="Force"
+      <ForceCheckbox
         description="Go on although partly written files cannot be rolled back."
         {...force}
       />
@@ -186,7 +190,7 @@ function SecondaryPanel({
   name: string
   secondary: GeoSecondary | undefined
 }) {
-  const show = useShowDialog()
+  const showSecret = useShowSecret()
   const roles = {
     invited: 'The volume has invited a primary.',
     receiving: `The volume is the read-only secondary of ${secondary?.primary}.`,
@@ -199,7 +203,7 @@ function SecondaryPanel({
       title={`Invite a primary to ${name}?`}
       submit="Invite"
       run={() => call('inviteGeoPrimary', { name })}
-      onDone={({ token }) => show(<SecretDialog title={`Invitation to ${name}`} secret={token} />)}
+      onDone={({ token }) => showSecret(`Invitation to ${name}`, token)}
     >
       <Text>
         The holder of the invitation can overwrite this volume. An earlier invitation becomes
@@ -269,7 +273,14 @@ function AcceptDialog({ name }: { name: string }) {
         spellCheck={false}
         {...secondary}
       />
-      <TextInput label="Invitation" required spellCheck={false} autoComplete="off" {...token} />
+      <TextInput
+        label="Invitation"
+        data-field="token"
+        required
+        spellCheck={false}
+        autoComplete="off"
+        {...token}
+      />
     </ChangeDialog>
   )
 }

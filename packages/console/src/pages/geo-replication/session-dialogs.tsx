@@ -1,11 +1,11 @@
-/** The settings of a session, and the failback through one. */
+/** The creation of a session, its settings, and the failback through one. */
 
 import type { GeoSession } from '@ashlar/contract'
 import { Checkbox, SimpleGrid, Text, TextInput } from '@mantine/core'
 import { useState } from 'react'
 import { call } from '../../api/client.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
-import { useCheck } from '../../ui/fields.tsx'
+import { ForceCheckbox, useCheck } from '../../ui/fields.tsx'
 
 const VALUES = [
   ['bandwidth-limit', 'Bandwidth limit', 'Each second, such as 10MB; 0 for none'],
@@ -21,6 +21,28 @@ const SWITCHES = [
   ['snapshots', 'Send snapshots instead of the live volume'],
 ] as const
 const ON = /^(1|on|yes|true|enable)$/i
+
+export function CreateDialog({ session: { volume: name, secondary } }: { session: GeoSession }) {
+  const force = useCheck()
+  const body = { action: 'create', force: force.checked } as const
+  return (
+    <ChangeDialog
+      destructive={force.checked}
+      title={`Create the session to ${secondary}?`}
+      submit="Create"
+      run={() => call('commandGeoSession', { name, secondary, body })}
+      done="The session is created, and can be started."
+    >
+      <Text>
+        {secondary} becomes a read-only copy of {name}.
+      </Text>
+      <ForceCheckbox
+        description={`Go on if the secondary has files or another primary. Files that ${name} lacks are deleted there.`}
+        {...force}
+      />
+    </ChangeDialog>
+  )
+}
 
 export function SettingsDialog({
   session: { volume: name, secondary, config },
@@ -93,8 +115,7 @@ export function FailbackDialog({ session: { volume: name, secondary } }: { sessi
         {secondary} becomes read-only, and is overwritten by {name}. A snapshot there keeps the
         changes that never reached {name}.
       </Text>
-      <Checkbox
-        label="Force"
+      <ForceCheckbox
         description="Go on if the checks or the snapshot fail. Those changes can then be lost."
         {...force}
       />

@@ -1,4 +1,4 @@
-/** The steps that a job allows in its state: pause, resume, commit and abort. */
+/** The steps that a job allows in its state: pause, resume, commit, abort and call off. */
 
 import type { MoveBrickRequest, PoolJob, RemoveBricksRequest } from '@ashlar/contract'
 import { Text } from '@mantine/core'
@@ -11,10 +11,11 @@ import { DialogButton } from '../../ui/dialogs.tsx'
 type Step = () => Promise<unknown>
 
 interface Steps {
-  readonly pause: Step
+  readonly pause?: Step
   readonly resume: Step
   readonly commit?: Step
   readonly abort?: Step
+  readonly callOff?: Step
 }
 
 function stepsOf({ kind, volume: name, bricks, replacement }: PoolJob): Steps {
@@ -33,7 +34,8 @@ function stepsOf({ kind, volume: name, bricks, replacement }: PoolJob): Steps {
   if (kind === 'remove-brick') {
     const run = (step: RemoveBricksRequest['step']) => () =>
       call('removeBricks', { name, body: { step, bricks: bricks.map(parsePlace) } })
-    return { pause: run('stop'), resume: run('start'), commit: run('commit') }
+    // `stop` deletes the job, so a drain cannot be paused.
+    return { callOff: run('stop'), resume: run('start'), commit: run('commit') }
   }
   if (replacement !== undefined) {
     const move = { brick: parsePlace(bricks[0] ?? ''), replacement: parsePlace(replacement) }
@@ -52,23 +54,34 @@ export function JobActions({ job }: { job: PoolJob }) {
   if (job.kind === 'failback') return null
   // Self-heal does it, and has no steps to choose.
   if (job.kind === 'refill') return null
-  const { pause, resume, commit, abort } = stepsOf(job)
+  const { pause, resume, commit, abort, callOff } = stepsOf(job)
   const { state, bricks } = job
+  const hasLeftFiles =
+    callOff !== undefined && state === 'completed' && job.failures + job.skipped > 0
   return (
     <>
-      {state === 'running' && (
+      {state === 'running' && pause !== undefined && (
         <ChangeButton size="xs" variant="default" run={pause} done="The job is stopped.">
           Stop
         </ChangeButton>
       )}
-      {(state === 'stopped' || state === 'failed') && (
+      {(state === 'stopped' || state === 'failed' || hasLeftFiles) && (
         <ChangeButton size="xs" variant="default" run={resume} done="The job is running.">
-          Resume
+          {hasLeftFiles ? 'Retry' : 'Resume'}
         </ChangeButton>
       )}
       {abort !== undefined && (
         <DialogButton size="xs" variant="default" dialog={<AbortDialog run={abort} />}>
           Abort
+        </DialogButton>
+      )}
+      {callOff !== undefined && (
+        <DialogButton
+          size="xs"
+          variant="default"
+          dialog={<CallOffDialog run={callOff} bricks={bricks} />}
+        >
+          Call off
         </DialogButton>
       )}
       {state === 'completed' && commit !== undefined && (
@@ -90,6 +103,20 @@ function AbortDialog({ run }: { run: Step }) {
       done="The move is aborted."
     >
       <Text>The copy on the new brick is deleted. The old brick stays in use.</Text>
+    </ChangeDialog>
+  )
+}
+
+function CallOffDialog({ run, bricks }: { run: Step; bricks: readonly string[] }) {
+  return (
+    <ChangeDialog
+      title="Call off the drain?"
+      submit="Keep the bricks"
+      run={run}
+      done="The drain is called off."
+    >
+      <Text>These bricks stay in the volume: {bricks.join(', ')}</Text>
+      <Text>Files that have moved stay where they are. Rebalance to use the bricks again.</Text>
     </ChangeDialog>
   )
 }

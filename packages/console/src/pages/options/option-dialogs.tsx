@@ -29,7 +29,14 @@ export function SetOptionDialog({ set, option: { key, value, description } }: Di
       done={`${key} is set.`}
     >
       {description && <Text>{description}</Text>}
-      <TextInput label="Value" required data-autofocus spellCheck={false} {...field} />
+      <TextInput
+        label="Value"
+        data-field="value"
+        required
+        data-autofocus
+        spellCheck={false}
+        {...field}
+      />
     </ChangeDialog>
   )
 }

@@ -1,14 +1,15 @@
 /** A volume's protection and its gaps, and the dialog of `volume protect`. */
 
 import type { InventoryVolume, ProtectionItem } from '@ashlar/contract'
-import { Checkbox, Stack, Text } from '@mantine/core'
+import { Checkbox, Text } from '@mantine/core'
 import { call } from '../../api/client.ts'
-import { useProtection, useProtectPlan } from '../../api/queries.ts'
+import { useProtection } from '../../api/queries.ts'
+import { usePreview } from '../../api/use-preview.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { Command } from '../../ui/command.tsx'
 import { type Column, DataTable, Stacked } from '../../ui/data-table.tsx'
 import { DialogButton } from '../../ui/dialogs.tsx'
-import { useCheck } from '../../ui/fields.tsx'
+import { ForceCheckbox, useCheck } from '../../ui/fields.tsx'
 import { Loaded } from '../../ui/loaded.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { Status } from '../../ui/status.tsx'
@@ -62,13 +63,21 @@ export function ProtectionPanel({ volume: { name, status, health } }: { volume: 
 }
 
 function ProtectDialog({ name }: { name: string }) {
-  const secure = useCheck()
-  const plan = useProtectPlan(name, secure.checked)
+  const [secure, force] = [useCheck(), useCheck()]
+  const plan = usePreview(`protect ${name}`, { secure: secure.checked }, body =>
+    call('planProtection', { name, body }),
+  )
+  const protect = async () => {
+    await plan.requireUnchanged(({ steps }) => steps)
+    const body = { secure: secure.checked, force: secure.checked && force.checked }
+    return call('protectVolume', { name, body })
+  }
   return (
     <ChangeDialog
       title={`Protect ${name}`}
       submit="Protect"
-      run={() => call('protectVolume', { name, body: { secure: secure.checked } })}
+      preview={plan}
+      run={protect}
       done={({ steps }) =>
         steps.some(({ action }) => action === 'change')
           ? `The protection of ${name} is switched on.`
@@ -76,19 +85,18 @@ function ProtectDialog({ name }: { name: string }) {
       }
     >
       <Checkbox label="Also secure the volume" {...secure} />
-      <Loaded query={plan}>
-        {({ steps }) => (
-          <Stack gap="xs">
-            {steps.map(({ name: step, summary, cost }) => (
-              <div key={step}>
-                <Stacked below={cost === undefined ? 'No change.' : `Cost: ${cost}`}>
-                  {summary}
-                </Stacked>
-              </div>
-            ))}
-          </Stack>
-        )}
-      </Loaded>
+      {secure.checked && (
+        <ForceCheckbox
+          description="Cut off connected clients that have no credentials."
+          {...force}
+        />
+      )}
+      {plan.data === undefined && plan.isPending && <Text c="dimmed">Inspecting the bricks…</Text>}
+      {plan.data?.steps.map(({ name: step, summary, cost }) => (
+        <div key={step}>
+          <Stacked below={cost === undefined ? 'No change.' : `Cost: ${cost}`}>{summary}</Stacked>
+        </div>
+      ))}
     </ChangeDialog>
   )
 }

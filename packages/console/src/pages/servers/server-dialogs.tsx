@@ -5,7 +5,7 @@ import { Checkbox, Text, TextInput } from '@mantine/core'
 import { call } from '../../api/client.ts'
 import { useMaintenance } from '../../api/queries.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
-import { useCheck, useText } from '../../ui/fields.tsx'
+import { ForceCheckbox, useCheck, useText } from '../../ui/fields.tsx'
 
 export function ProbeDialog() {
   const field = useText()
@@ -21,6 +21,7 @@ export function ProbeDialog() {
     >
       <TextInput
         label="Host name or address"
+        data-field="host"
         description="The server must run glusterd, have etcd installed, and be in no other pool."
         required
         data-autofocus
@@ -44,7 +45,7 @@ export function DetachDialog({ server: { hostname } }: { server: InventoryServer
         The server must have no bricks. Clients that fetch their volfiles from it must be mounted
         again from another server.
       </Text>
-      <Checkbox label="Force" description="Detach it even if it is down." {...force} />
+      <ForceCheckbox description="Detach it even if it is down." {...force} />
     </ChangeDialog>
   )
 }
@@ -67,11 +68,7 @@ export function BeginMaintenanceDialog({
         or its only good copy.
       </Text>
       <MaintenanceStatus host={host} />
-      <Checkbox
-        label="Force"
-        description="Stop them even if files become unavailable."
-        {...force}
-      />
+      <ForceCheckbox description="Stop them even if files become unavailable." {...force} />
     </ChangeDialog>
   )
 }

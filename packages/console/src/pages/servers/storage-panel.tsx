@@ -1,7 +1,7 @@
 /** The directories below which the pool creates the bricks of volumes that are sized. */
 
 import { type RegisterStorageRequest, sizeText, type StorageView } from '@ashlar/contract'
-import { Checkbox, NativeSelect, Text, TextInput } from '@mantine/core'
+import { NativeSelect, Text, TextInput } from '@mantine/core'
 import { HardDrive } from 'lucide-react'
 import { call } from '../../api/client.ts'
 import { useServers, useStorage } from '../../api/queries.ts'
@@ -12,7 +12,7 @@ import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { type Column, DataTable, Stacked } from '../../ui/data-table.tsx'
 import { DialogButton } from '../../ui/dialogs.tsx'
 import { Empty } from '../../ui/empty.tsx'
-import { useCheck, useText } from '../../ui/fields.tsx'
+import { ForceCheckbox, useCheck, useText } from '../../ui/fields.tsx'
 import { Loaded } from '../../ui/loaded.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { Status } from '../../ui/status.tsx'
@@ -88,20 +88,23 @@ function RegisterDialog() {
       run={() => call('registerStorage', { body: request })}
       done={`${placeName(request)} is registered.`}
     >
-      <NativeSelect label="Server" data={hosts} {...server} value={request.host} />
+      <NativeSelect
+        label="Server"
+        data-field="host"
+        data={hosts}
+        {...server}
+        value={request.host}
+      />
       <TextInput
         label="Directory"
+        data-field="path"
         description="Usually the mount point of a data disk."
         placeholder="/data/disk1"
         required
         data-autofocus
         {...directory}
       />
-      <Checkbox
-        label="Force"
-        description="Accept a directory on the root file system."
-        {...force}
-      />
+      <ForceCheckbox description="Accept a directory on the root file system." {...force} />
     </ChangeDialog>
   )
 }

@@ -3,10 +3,10 @@
 import type { SnapshotPeriod, SnapshotRetention, SnapshotSchedule } from '@ashlar/contract'
 import { readCount } from '@ashlar/contract/values'
 import { Group, Stack, Text, TextInput } from '@mantine/core'
-import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import { call } from '../../api/client.ts'
 import { useSchedules } from '../../api/queries.ts'
+import { usePreview } from '../../api/use-preview.ts'
 import { formatTime } from '../../format.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { DialogButton } from '../../ui/dialogs.tsx'
@@ -68,25 +68,24 @@ function ScheduleDialog({
     schedule?.keep ?? SUGGESTED,
   )
   const kept = Object.entries(counts).filter(([, count]) => !/^[\s0]*$/.test(String(count)))
-  const keep = () =>
-    Object.fromEntries(kept.map(([period, count]) => [period, readCount(String(count))]))
   const ends = kept.length === 0 && schedule !== undefined
-  const plan = useQuery({
-    queryKey: ['schedule-plan', name, kept],
-    queryFn: async () => call('planSnapshotSchedule', { name, body: { keep: keep() } }),
-    enabled: kept.length > 0,
-    retry: false,
+  const plan = usePreview(`schedule ${name}`, kept, async typed => {
+    if (typed.length === 0) return { keep: {}, deletes: [] }
+    const keep = Object.fromEntries(
+      typed.map(([period, text]) => [period, readCount(String(text))]),
+    )
+    const { deletes = [] } = await call('planSnapshotSchedule', { name, body: { keep } })
+    return { keep, deletes }
   })
   const deletes = plan.data?.deletes ?? []
   const save = async () => {
-    const latest = await plan.refetch({ throwOnError: true })
-    if (latest.data?.deletes?.some(each => !deletes.includes(each)))
-      throw new Error('Check the snapshots that this deletes, and save again.')
-    return call('setSnapshotSchedule', { name, body: { keep: keep() } })
+    await plan.requireUnchanged(latest => latest.deletes)
+    return call('setSnapshotSchedule', { name, body: { keep: plan.shown().keep } })
   }
   return (
     <ChangeDialog
-      destructive={deletes.length > 0}
+      preview={plan}
+      harm={deletes.length > 0 ? [`Saving deletes these snapshots: ${deletes.join(', ')}`] : []}
       title={`Schedule snapshots of ${name}`}
       submit={ends ? 'End the schedule' : 'Save'}
       run={() => (ends ? call('deleteSnapshotSchedule', { name }) : save())}
@@ -101,15 +100,13 @@ function ScheduleDialog({
           <TextInput
             key={period}
             label={label}
+            data-field={period}
             inputMode="numeric"
             value={counts[period] ?? ''}
             onChange={event => setCounts({ ...counts, [period]: event.target.value })}
           />
         ))}
       </Group>
-      {deletes.length > 0 && (
-        <Notice tone="warning">Saving deletes these snapshots: {deletes.join(', ')}</Notice>
-      )}
     </ChangeDialog>
   )
 }

@@ -1,12 +1,14 @@
 /** Taking, activating, cloning, restoring and deleting a snapshot. */
 
 import type { SnapshotView } from '@ashlar/contract'
-import { Checkbox, Code, Text, TextInput } from '@mantine/core'
+import { Code, Text, TextInput } from '@mantine/core'
 import { useLocation } from 'wouter'
 import { call } from '../../api/client.ts'
+import { useSnapshotConfig } from '../../api/queries.ts'
 import { formatTime } from '../../format.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
-import { useCheck, useText } from '../../ui/fields.tsx'
+import { ForceCheckbox, useCheck, useText } from '../../ui/fields.tsx'
+import { Notice } from '../../ui/notice.tsx'
 import { volumePath } from '../../ui/volume-link.tsx'
 
 interface Props {
@@ -16,10 +18,17 @@ interface Props {
 export function CreateDialog({ volume }: { volume: string }) {
   const name = useText()
   const description = useText()
+  const force = useCheck()
+  const { autoDelete, volumes: [allowance] = [] } = useSnapshotConfig(volume).data ?? {}
+  const deletesOldest =
+    autoDelete === true &&
+    allowance !== undefined &&
+    allowance.count >= Math.max(1, allowance.effectiveSoftLimit)
   const body = {
     name: name.value || volume,
     timestamp: name.value === '',
     description: description.value,
+    force: force.checked,
     wait: false,
   }
   return (
@@ -31,20 +40,31 @@ export function CreateDialog({ volume }: { volume: string }) {
     >
       <TextInput
         label="Name"
+        data-field="name"
         description="Default: the volume’s name and the time."
         data-autofocus
         {...name}
       />
-      <TextInput label="Description" {...description} />
+      <TextInput label="Description" data-field="description" {...description} />
       <Text>
         On a file system other than XFS and btrfs, a snapshot is a full copy of each brick.
       </Text>
+      <ForceCheckbox
+        description="Go on although a brick fails, or files would be left out."
+        {...force}
+      />
+      {deletesOldest && (
+        <Notice tone="warning">
+          The volume is at its soft limit, so this deletes its oldest snapshot.
+        </Notice>
+      )}
     </ChangeDialog>
   )
 }
 
 export function ActivationDialog({ snapshot: { name, volume, active, complete } }: Props) {
   const verb = active ? 'Deactivate' : 'Activate'
+  const force = useCheck(!complete)
   return (
     <ChangeDialog
       title={`${verb} ${name}?`}
@@ -52,7 +72,7 @@ export function ActivationDialog({ snapshot: { name, volume, active, complete } 
       run={() =>
         active
           ? call('deactivateSnapshot', { snapshot: name })
-          : call('activateSnapshot', { snapshot: name, body: { force: !complete } })
+          : call('activateSnapshot', { snapshot: name, body: { force: force.checked } })
       }
       done={`${name} is ${active ? 'no longer ' : ''}active.`}
     >
@@ -63,6 +83,12 @@ export function ActivationDialog({ snapshot: { name, volume, active, complete } 
         </Code>
         . With the option <Code>features.uss</Code>, users also find it in <Code>.snaps</Code>.
       </Text>
+      {!active && (
+        <ForceCheckbox
+          description="Go on although bricks are down or lack the snapshot."
+          {...force}
+        />
+      )}
     </ChangeDialog>
   )
 }
@@ -80,6 +106,7 @@ export function CloneDialog({ snapshot: { name } }: Props) {
     >
       <TextInput
         label="Name of the new volume"
+        data-field="name"
         description="Its bricks are created beside the present ones."
         required
         data-autofocus
@@ -104,8 +131,7 @@ export function RestoreDialog({ snapshot: { name, volume, created } }: Props) {
         Every change since {formatTime(created)} is discarded. The volume keeps its options and
         snapshots.
       </Text>
-      <Checkbox
-        label="Force"
+      <ForceCheckbox
         description="Go on although the snapshot lacks files, or the space may not suffice."
         {...force}
       />

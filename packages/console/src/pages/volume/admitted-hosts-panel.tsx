@@ -47,6 +47,7 @@ function AdmitDialog({ name }: { name: string }) {
     >
       <TextInput
         label="Hosts"
+        data-field="hosts"
         description="Addresses, subnets or host names, separated by commas. Root on them can use every file."
         placeholder="10.0.0.0/24"
         required

@@ -5,10 +5,11 @@ import { Checkbox, List, Text, TextInput } from '@mantine/core'
 import { call } from '../../api/client.ts'
 import { parsePlace } from '../../places.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
-import { useCheck, useText } from '../../ui/fields.tsx'
+import { ForceCheckbox, useCheck, useText } from '../../ui/fields.tsx'
 
 export function MoveBrickDialog({ brick }: { brick: InventoryBrick }) {
   const replacement = useText()
+  const force = useCheck()
   return (
     <ChangeDialog
       title="Move a brick"
@@ -20,6 +21,7 @@ export function MoveBrickDialog({ brick }: { brick: InventoryBrick }) {
             step: 'start',
             brick: parsePlace(brick.name),
             replacement: parsePlace(replacement.value),
+            force: force.checked,
           },
         })
       }
@@ -27,6 +29,10 @@ export function MoveBrickDialog({ brick }: { brick: InventoryBrick }) {
     >
       <Text>A job copies {brick.name}, which stays in use until you commit the job.</Text>
       <NewBrickInput {...replacement} />
+      <ForceCheckbox
+        description="Accept a mount point, the root file system, or that snapshots lose files."
+        {...force}
+      />
     </ChangeDialog>
   )
 }
@@ -92,8 +98,7 @@ export function ResetBrickDialog({ brick }: { brick: InventoryBrick }) {
       done="The brick is reset, and is being healed."
     >
       <Text>Mount the new, empty disk of {brick.name} first. Self-heal then fills it.</Text>
-      <Checkbox
-        label="Force"
+      <ForceCheckbox
         description="Go on even if the directory is not empty, or no disk is mounted there."
         {...force}
       />
@@ -137,6 +142,7 @@ function LossCheckbox(field: ReturnType<typeof useCheck>) {
   return (
     <Checkbox
       label="Accept data loss"
+      data-field="acceptDataLoss"
       description="Go on even if this brick has data that the rest of its set lacks."
       {...field}
     />

@@ -85,7 +85,7 @@ function Tile({ volume, brick }: { volume: InventoryVolume; brick: InventoryBric
     {
       label: 'Drain for removal',
       dialog: <DrainDialog volume={volume} brick={brick} />,
-      disabled: volume.distributeCount < 2,
+      disabled: volume.distributeCount < 2 || volume.status !== 'started',
     },
   ]
   return (

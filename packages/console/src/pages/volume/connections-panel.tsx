@@ -1,12 +1,12 @@
 /** Whether a volume is secure, and its clients with their present load. */
 
 import type { InventoryVolume } from '@ashlar/contract'
-import { Checkbox, Text } from '@mantine/core'
+import { Text } from '@mantine/core'
 import { call } from '../../api/client.ts'
 import { useVolumeDefinition } from '../../api/queries.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { DialogButton } from '../../ui/dialogs.tsx'
-import { useCheck } from '../../ui/fields.tsx'
+import { ForceCheckbox, useCheck } from '../../ui/fields.tsx'
 import { Loaded } from '../../ui/loaded.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { ClientActivityTable } from './activity-tables.tsx'
@@ -57,11 +57,7 @@ function SecureDialog({ name }: { name: string }) {
       <Text>
         All traffic is encrypted, and only clients from the Access page can mount the volume.
       </Text>
-      <Checkbox
-        label="Force"
-        description="Cut off connected clients that have no credentials."
-        {...force}
-      />
+      <ForceCheckbox description="Cut off connected clients that have no credentials." {...force} />
     </ChangeDialog>
   )
 }

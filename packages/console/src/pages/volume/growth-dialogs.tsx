@@ -1,13 +1,12 @@
 /** Enlarging a volume, and spreading its files over the new bricks. */
 
-import { type GrowthPlan, type InventoryVolume, sizeText } from '@ashlar/contract'
-import { Checkbox, Text, Textarea } from '@mantine/core'
-import { useDebouncedValue } from '@mantine/hooks'
-import { useQuery } from '@tanstack/react-query'
+import { type GrowthPlan, type InventoryVolume, movementText, sizeText } from '@ashlar/contract'
+import { Checkbox, List, Stack, Text, Textarea } from '@mantine/core'
 import { useState } from 'react'
 import { call } from '../../api/client.ts'
+import { usePreview } from '../../api/use-preview.ts'
 import { count } from '../../format.ts'
-import { parsePlaces } from '../../places.ts'
+import { parsePlaces, placeName } from '../../places.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import {
   ForceCheckbox,
@@ -17,54 +16,96 @@ import {
   useCheck,
   useText,
 } from '../../ui/fields.tsx'
+import { Notice } from '../../ui/notice.tsx'
 
-const TYPING_PAUSE_MS = 250
-
-export function GrowDialog({ name }: { name: string }) {
+export function GrowDialog({ volume: { name, status, capacity } }: { volume: InventoryVolume }) {
   const [size, setSize] = useState<Size>({ amount: '10', unit: 'GiB' })
-  const rebalance = useCheck(true)
+  const rebalance = useCheck(status === 'started')
+  const preview = usePreview(`grow ${name}`, size, typed =>
+    call('planGrowth', { name, body: { bySizeBytes: sizeBytes(typed) } }),
+  )
+  const { bricks: added = [], capacityBytes } = preview.data ?? {}
+  const addsNoSpace = added.length > 0 && capacityBytes === capacity?.totalBytes
+  const grow = () => {
+    const { sizeBytes: total, bricks, limitBytes } = preview.shown()
+    const plan = { sizeBytes: total, bricks, limitBytes }
+    const body = { bySizeBytes: sizeBytes(size), rebalance: rebalance.checked, plan }
+    return call('growVolume', { name, body })
+  }
   return (
     <ChangeDialog
       title={`Grow ${name}`}
       submit="Grow"
-      run={() =>
-        call('growVolume', {
-          name,
-          body: {
-            bySizeBytes: sizeBytes(size),
-            rebalance: rebalance.checked,
-          },
-        })
-      }
+      preview={preview}
+      run={grow}
       done={`${name} has grown.`}
     >
       <Text>If the present bricks lack the room, the pool adds bricks on registered storage.</Text>
       <SizeInput label="Usable space to add" value={size} onChange={setSize} />
-      <Checkbox label="Rebalance if bricks are added" {...rebalance} />
-      <GrowthPreview name={name} size={size} />
+      <Checkbox
+        label="Rebalance if bricks are added"
+        disabled={status !== 'started'}
+        {...rebalance}
+      />
+      <Stack gap="xs" c="dimmed" role="status">
+        {preview.data === undefined ? (
+          preview.isPending && <Text>Estimating…</Text>
+        ) : (
+          <Growth plan={preview.data} rebalances={rebalance.checked} />
+        )}
+      </Stack>
+      {addsNoSpace && (
+        <Notice tone="warning">
+          The new bricks share the disks of the present ones, so they add no space.
+        </Notice>
+      )}
     </ChangeDialog>
   )
 }
 
-function GrowthPreview({ name, size }: { name: string; size: Size }) {
-  const [settled] = useDebouncedValue(size, TYPING_PAUSE_MS)
-  const { data, error } = useQuery({
-    queryKey: ['api', 'growth', name, settled],
-    queryFn: async () => call('planGrowth', { name, body: { bySizeBytes: sizeBytes(settled) } }),
-  })
-  return (
-    <Text c="dimmed" role="status">
-      {error?.message ?? (data === undefined ? 'Estimating…' : growthText(data))}
+function Growth({ plan, rebalances }: { plan: GrowthPlan; rebalances: boolean }) {
+  const { bricks, limitBytes, capacityBytes, expectedMove } = plan
+  const result = (
+    <Text>
+      {limitBytes !== undefined && `The quota rises to ${sizeText(limitBytes)}. `}
+      {capacityBytes !== null && `The usable space is then ${sizeText(capacityBytes)}.`}
     </Text>
+  )
+  if (bricks.length === 0) {
+    return (
+      <>
+        <Text>The present bricks have room, so no data moves.</Text>
+        {result}
+      </>
+    )
+  }
+  return (
+    <>
+      <Text>The pool adds {count(bricks.length, 'brick')}:</Text>
+      <List size="xs">
+        {bricks.map(placeName).map(brick => (
+          <List.Item key={brick}>{brick}</List.Item>
+        ))}
+      </List>
+      {result}
+      <Text>
+        {!rebalances && 'No data moves until you rebalance. '}
+        {movementText(expectedMove)}
+      </Text>
+    </>
   )
 }
 
-function growthText({ bricks, expectedMove }: GrowthPlan): string {
-  if (bricks.length === 0) return 'The present bricks have room, so no data moves.'
-  const adds = `The pool adds ${count(bricks.length, 'brick')}.`
-  if (expectedMove === null) return `${adds} The data to move cannot be estimated.`
-  const { share, bytes } = expectedMove
-  return `${adds} A rebalance is expected to move ${sizeText(bytes)} (${(100 * share).toFixed(1)}% of the data).`
+/** `bricks`: the lines of the bricks to add first. The estimate blocks no change. */
+function MovementEstimate({ name, bricks = '' }: { name: string; bricks?: string }) {
+  const { data, error } = usePreview(`rebalance ${name}`, bricks, typed =>
+    call('planRebalance', { name, body: { bricks: parsePlaces(typed) } }),
+  )
+  return (
+    <Text c="dimmed" role="status">
+      {data === undefined ? (error?.message ?? 'Estimating…') : movementText(data.expectedMove)}
+    </Text>
+  )
 }
 
 export function AddBricksDialog({ volume }: { volume: InventoryVolume }) {
@@ -88,6 +129,7 @@ export function AddBricksDialog({ volume }: { volume: InventoryVolume }) {
     >
       <Textarea
         label="Bricks"
+        data-field="bricks"
         description={`One HOST:/PATH on each line, in groups of ${count(group, 'brick')}.`}
         rows={6}
         required
@@ -96,6 +138,7 @@ export function AddBricksDialog({ volume }: { volume: InventoryVolume }) {
         {...bricks}
       />
       <ForceCheckbox {...force} />
+      {bricks.value.trim() !== '' && <MovementEstimate name={volume.name} bricks={bricks.value} />}
     </ChangeDialog>
   )
 }
@@ -115,6 +158,7 @@ export function RebalanceDialog({ name }: { name: string }) {
         description="New files use all bricks; no file is moved."
         {...fixLayout}
       />
+      {!fixLayout.checked && <MovementEstimate name={name} />}
     </ChangeDialog>
   )
 }

@@ -1,10 +1,12 @@
 /** Stopping, renaming and deleting a volume. */
 
-import { Text, TextInput } from '@mantine/core'
+import { Checkbox, Text, TextInput } from '@mantine/core'
 import { useLocation } from 'wouter'
 import { call } from '../../api/client.ts'
+import { useSnapshots } from '../../api/queries.ts'
+import { count } from '../../format.ts'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
-import { useText } from '../../ui/fields.tsx'
+import { useCheck, useText } from '../../ui/fields.tsx'
 import { volumePath } from '../../ui/volume-link.tsx'
 import { ClientsInUse } from './clients-in-use.tsx'
 
@@ -36,6 +38,7 @@ export function RenameDialog({ name }: { name: string }) {
     >
       <TextInput
         label="New name"
+        data-field="name"
         description="Clients must mount the volume by this name."
         required
         data-autofocus
@@ -47,13 +50,15 @@ export function RenameDialog({ name }: { name: string }) {
 
 export function DeleteDialog({ name }: { name: string }) {
   const [, navigate] = useLocation()
+  const snapshots = useSnapshots(name).data?.snapshots.length ?? 0
+  const force = useCheck()
   return (
     <ChangeDialog
       destructive
       title={`Delete ${name}?`}
       submit="Delete volume"
       confirmName={name}
-      run={() => call('deleteVolume', { name })}
+      run={() => call('deleteVolume', { name, query: { force: force.checked } })}
       done={`${name} is deleted.`}
       onDone={() => navigate('/volumes')}
     >
@@ -61,6 +66,13 @@ export function DeleteDialog({ name }: { name: string }) {
         The pool deletes the volume’s definition and options. The files stay in the brick
         directories until you remove them on each server.
       </Text>
+      {snapshots > 0 && (
+        <Checkbox
+          label={`Also delete its ${count(snapshots, 'snapshot')}`}
+          data-field="force"
+          {...force}
+        />
+      )}
     </ChangeDialog>
   )
 }

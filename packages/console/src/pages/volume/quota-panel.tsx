@@ -7,21 +7,18 @@ import {
   type QuotaLimitView,
   sizeText,
 } from '@ashlar/contract'
-import { readCount } from '@ashlar/contract/values'
-import { Group, NativeSelect, Stack, Text, TextInput } from '@mantine/core'
-import { useState } from 'react'
+import { Group, Stack, Text } from '@mantine/core'
 import { call } from '../../api/client.ts'
 import { useQuota } from '../../api/queries.ts'
-import { formatNumber } from '../../format.ts'
 import { ChangeButton } from '../../ui/change-button.tsx'
 import { ChangeDialog } from '../../ui/change-dialog.tsx'
 import { type Column, DataTable } from '../../ui/data-table.tsx'
 import { DialogButton } from '../../ui/dialogs.tsx'
-import { type Size, SizeInput, sizeBytes, useText } from '../../ui/fields.tsx'
 import { Loaded } from '../../ui/loaded.tsx'
 import { Notice } from '../../ui/notice.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { Status } from '../../ui/status.tsx'
+import { amount, LimitDialog, usageOf } from './limit-dialog.tsx'
 
 interface Row {
   readonly path: string
@@ -30,19 +27,13 @@ interface Row {
   readonly limit: QuotaLimitView
 }
 
-function rowsOf({ path, usedBytes, files, directories, limits }: QuotaDirectory): Row[] {
-  return [
-    ...(limits.bytes
-      ? [{ path, kind: 'bytes', used: usedBytes, limit: limits.bytes } as const]
-      : []),
-    ...(limits.objects
-      ? [{ path, kind: 'objects', used: files + directories, limit: limits.objects } as const]
-      : []),
-  ]
-}
-
-function amount(kind: QuotaLimitKind, value: number): string {
-  return kind === 'bytes' ? sizeText(value) : `${formatNumber(value)} objects`
+function rowsOf(directory: QuotaDirectory): Row[] {
+  return (['bytes', 'objects'] as const).flatMap(kind => {
+    const limit = directory.limits[kind]
+    return limit === null
+      ? []
+      : { path: directory.path, kind, used: usageOf(directory, kind), limit }
+  })
 }
 
 function State({ limit }: { limit: QuotaLimitView }) {
@@ -61,16 +52,26 @@ function columns(name: string): Column<Row>[] {
     {
       title: 'Actions',
       cell: row => (
-        <DialogButton size="xs" variant="default" dialog={<RemoveDialog name={name} row={row} />}>
-          Remove
-        </DialogButton>
+        <Group gap={6} wrap="nowrap">
+          <DialogButton
+            size="xs"
+            variant="default"
+            dialog={<LimitDialog name={name} present={{ ...row, hard: row.limit.hard }} />}
+          >
+            Change
+          </DialogButton>
+          <DialogButton size="xs" variant="default" dialog={<RemoveDialog name={name} row={row} />}>
+            Remove
+          </DialogButton>
+        </Group>
       ),
     },
   ]
 }
 
-export function QuotaPanel({ volume: { name, status } }: { volume: InventoryVolume }) {
+export function QuotaPanel({ volume: { name, status, quota } }: { volume: InventoryVolume }) {
   const started = status === 'started'
+  const whole = quota === undefined ? '' : ` It is limited to ${sizeText(quota.limitBytes)}.`
   return (
     <Loaded query={useQuota(name)}>
       {({ enabled, directories, warnings = [] }) => (
@@ -92,7 +93,11 @@ export function QuotaPanel({ volume: { name, status } }: { volume: InventoryVolu
               columns={columns(name)}
               rows={directories.flatMap(rowsOf)}
               rowKey={({ kind, path }) => `${kind} ${path}`}
-              empty={started ? 'No directory has a limit.' : 'The volume is not started.'}
+              empty={
+                started
+                  ? 'No directory has a limit.'
+                  : `The volume is not started, so its directories cannot be listed.${whole}`
+              }
             />
           </Panel>
         </Stack>
@@ -125,44 +130,6 @@ function Actions({ name, enabled }: { name: string; enabled: boolean }) {
   )
 }
 
-function LimitDialog({ name }: { name: string }) {
-  const path = useText('/')
-  const objects = useText('100000')
-  const [kind, setKind] = useState<QuotaLimitKind>('bytes')
-  const [size, setSize] = useState<Size>({ amount: '10', unit: 'GiB' })
-  const hard = () => (kind === 'bytes' ? sizeBytes(size) : readCount(objects.value))
-  return (
-    <ChangeDialog
-      title="Set a limit"
-      submit="Save"
-      run={() => call('setQuotaLimit', { name, body: { path: path.value, kind, hard: hard() } })}
-      done={`${path.value} is limited.`}
-    >
-      <TextInput
-        label="Directory"
-        description="From the root of the volume."
-        required
-        spellCheck={false}
-        {...path}
-      />
-      <NativeSelect
-        label="Limit on"
-        data={[
-          { value: 'bytes', label: 'Bytes' },
-          { value: 'objects', label: 'Files and directories' },
-        ]}
-        value={kind}
-        onChange={event => setKind(event.target.value as QuotaLimitKind)}
-      />
-      {kind === 'bytes' ? (
-        <SizeInput label="Hard limit" value={size} onChange={setSize} />
-      ) : (
-        <TextInput label="Hard limit" required {...objects} />
-      )}
-    </ChangeDialog>
-  )
-}
-
 function RemoveDialog({ name, row: { path, kind, limit } }: { name: string; row: Row }) {
   return (
     <ChangeDialog
@@ -185,7 +152,7 @@ function DisableDialog({ name }: { name: string }) {
       run={() => call('setQuota', { name, body: { enabled: false } })}
       done="Quota is disabled."
     >
-      <Text>All limits are erased.</Text>
+      <Text>All limits are erased, also one on the size of the whole volume.</Text>
     </ChangeDialog>
   )
 }

@@ -108,22 +108,41 @@ export function ShareDialog({ name, share }: { name: string; share?: ShareView }
           />
           <TextInput
             label="Name"
+            data-field="name"
             description="A share of this name is replaced."
             required
             {...shareName}
           />
         </>
       )}
-      <TextInput label="Server" placeholder="This server" spellCheck={false} {...server} />
-      <TextInput label="Directory" required spellCheck={false} {...directory} />
+      <TextInput
+        label="Server"
+        data-field="server"
+        placeholder="This server"
+        spellCheck={false}
+        {...server}
+      />
+      <TextInput
+        label="Directory"
+        data-field="directory"
+        required
+        spellCheck={false}
+        {...directory}
+      />
       <TextInput
         label="Hosts"
+        data-field="hosts"
         description="Addresses, networks or names, between commas."
         required={protocol === 'nfs'}
         {...hosts}
       />
       {protocol === 'smb' && (
-        <TextInput label="Users" description="Users or @groups, between commas." {...users} />
+        <TextInput
+          label="Users"
+          data-field="users"
+          description="Users or @groups, between commas."
+          {...users}
+        />
       )}
       <Checkbox label="Read-only" {...readOnly} />
       {switches.map(({ key, label, description, on }) => (

@@ -1,36 +1,35 @@
 /** A volume's problems, figures, job, bricks and charts. */
 
-import { type InventoryVolume, sizeText } from '@ashlar/contract'
+import { type InventoryVolume, type PoolJob, sizeText } from '@ashlar/contract'
 import { Stack, Text } from '@mantine/core'
-import { useJobs, useQuota, useVolumeDefinition } from '../../api/queries.ts'
+import { useJobs, useVolumeDefinition } from '../../api/queries.ts'
 import { ActivityPanel } from '../../charts/activity-panel.tsx'
 import { count, formatNumber } from '../../format.ts'
-import { CapacityBar } from '../../ui/capacity-bar.tsx'
-import { Command } from '../../ui/command.tsx'
+import { MountCommand } from '../../ui/mount-command.tsx'
 import { Panel } from '../../ui/panel.tsx'
 import { ProblemsPanel } from '../../ui/problems-panel.tsx'
 import { Stat, Stats } from '../../ui/stat.tsx'
-import { hasRedundancy } from '../../volume-types.ts'
+import { hasRedundancy, VOLUME_TYPES } from '../../volume-types.ts'
 import { JobRow, isOpen } from '../jobs/job-row.tsx'
 import { ProtectionPanel } from '../protection/protection-panel.tsx'
+import { UsableSpaceBar, usableSpace } from '../volumes/usable-space.tsx'
 import { AdmittedHostsPanel } from './admitted-hosts-panel.tsx'
 import { BricksPanel } from './bricks-panel.tsx'
 import { ClientsInUse } from './clients-in-use.tsx'
 import { RetentionPanel } from './retention-panel.tsx'
 
 export function Summary({ volume }: { volume: InventoryVolume }) {
-  const { name, health, sets } = volume
-  const job = useJobs().data?.find(each => each.volumeId === volume.id && isOpen(each))
-  const host = sets[0]?.bricks[0]?.host ?? 'SERVER'
-  const secure = useVolumeDefinition(name).data?.secure === true
-  const options = secure ? '-o credentials=/etc/ashlar/CLIENT.pem ' : ''
+  const { name, health } = volume
+  const jobs = useJobs().data?.filter(job => job.volumeId === volume.id && isShown(job)) ?? []
   return (
     <Stack gap="lg">
       <ProblemsPanel problems={health.problems} />
       <Figures volume={volume} />
-      {job !== undefined && (
-        <Panel flush title="Job">
-          <JobRow job={job} />
+      {jobs.length > 0 && (
+        <Panel flush title="Jobs">
+          {jobs.map(job => (
+            <JobRow key={job.id} job={job} />
+          ))}
         </Panel>
       )}
       {volume.retention !== undefined && <RetentionPanel retention={volume.retention} />}
@@ -45,40 +44,62 @@ export function Summary({ volume }: { volume: InventoryVolume }) {
         </Panel>
       )}
       <AdmittedHostsPanel name={name} />
-      <Panel
-        title="Mounting"
-        description={`As root, on ${secure ? 'a client that has credentials for this secure volume' : 'an admitted host'}.`}
-      >
-        <Command text={`mount -t glusterfs ${options}${host}:/${name} /mnt`} />
-      </Panel>
+      <MountingPanel volume={volume} />
     </Stack>
   )
 }
 
+/** The pool lists only the latest rebalance of a volume, so that stays after its end. */
+function isShown(job: PoolJob): boolean {
+  const { kind, servers } = job
+  return (
+    isOpen(job) ||
+    kind === 'rebalance' ||
+    kind === 'fix-layout' ||
+    (kind === 'grow' && servers.length > 0)
+  )
+}
+
+function MountingPanel({ volume: { name, type, status } }: { volume: InventoryVolume }) {
+  const secure = useVolumeDefinition(name).data?.secure === true
+  const conditions = [
+    status !== 'started' && 'Start the volume first.',
+    `As root, on ${secure ? 'a client that has credentials for this secure volume' : 'an admitted host'}.`,
+    (secure || VOLUME_TYPES[type].striped) &&
+      'It needs Ashlar’s client: that of GlusterFS cannot use this command.',
+  ]
+  return (
+    <Panel title="Mounting" description={conditions.filter(Boolean).join(' ')}>
+      <MountCommand name={name} client={secure ? 'CLIENT' : undefined} />
+    </Panel>
+  )
+}
+
 function Figures({ volume }: { volume: InventoryVolume }) {
-  const { capacity, sizeBytes, sets, pendingHeals, splitBrains } = volume
+  const { quota, sizeBytes, sets, pendingHeals, splitBrains } = volume
   const bricks = sets.flatMap(set => set.bricks)
   const online = bricks.filter(brick => brick.state === 'online')
   const servers = new Set(bricks.map(brick => brick.serverId))
   const started = volume.status === 'started'
   const heals = hasRedundancy(volume)
-  const root = useQuota(volume.name).data?.directories.find(({ path }) => path === '/')
-  const limit = root?.limits.bytes
+  const space = usableSpace(volume)
+  const limit = quota && sizeText(quota.limitBytes)
   const origin = sizeBytes === null ? 'Created from given bricks' : 'Guides placement; not a quota'
   return (
     <Stats>
-      <Stat label="Usable space" value={capacity ? `${sizeText(capacity.freeBytes)} free` : '–'}>
-        <CapacityBar capacity={capacity} />
-        {capacity && (
+      <Stat
+        label="Usable space"
+        value={space ? `${sizeText(space.freeBytes)} free` : (limit ?? '–')}
+      >
+        <UsableSpaceBar volume={volume} />
+        {space && quota === undefined && (
           <Text inherit mt={6}>
             Use is that of the disks: it includes other volumes and files there.
           </Text>
         )}
       </Stat>
       <Stat label="Provisioned size" value={sizeBytes === null ? '–' : sizeText(sizeBytes)}>
-        {root && limit
-          ? `${sizeText(root.usedBytes)} used of a ${sizeText(limit.hard)} quota`
-          : origin}
+        {limit === undefined ? origin : `Limited by a quota of ${limit}`}
       </Stat>
       <Stat
         label={started ? 'Bricks online' : 'Bricks'}

@@ -23,7 +23,7 @@ export function VolumeActions({ volume }: { volume: InventoryVolume }) {
   ]
   return (
     <>
-      <DialogButton variant="default" dialog={<GrowDialog name={name} />}>
+      <DialogButton variant="default" dialog={<GrowDialog volume={volume} />}>
         Grow
       </DialogButton>
       {started ? (

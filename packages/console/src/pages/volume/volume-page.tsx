@@ -2,7 +2,7 @@
 
 import type { InventoryVolume } from '@ashlar/contract'
 import { Stack, Tabs } from '@mantine/core'
-import { useLocation } from 'wouter'
+import { Redirect, useLocation } from 'wouter'
 import { useVolume } from '../../api/queries.ts'
 import { Loaded } from '../../ui/loaded.tsx'
 import { Page } from '../../ui/page.tsx'
@@ -25,6 +25,19 @@ import { SharesPanel } from './shares-panel.tsx'
 import { Summary } from './summary.tsx'
 import { VolumeActions } from './volume-actions.tsx'
 
+const TABS = {
+  summary: 'Summary',
+  healing: 'Healing',
+  snapshots: 'Snapshots',
+  'geo-replication': 'Geo-replication',
+  integrity: 'Integrity',
+  clients: 'Clients',
+  shares: 'Shares',
+  quota: 'Quota',
+  options: 'Options',
+  events: 'Events',
+}
+
 export function VolumePage({ name, tab = 'summary' }: { name: string; tab: string | undefined }) {
   const query = useVolume(name)
   const volume = query.data
@@ -45,19 +58,16 @@ function Sections({ volume, tab }: { volume: InventoryVolume; tab: string }) {
   const { name } = volume
   const open = (next: string | null) =>
     navigate(volumePath(name, next === 'summary' ? undefined : (next ?? undefined)))
+  const tabs = Object.entries(TABS).filter(([key]) => key !== 'healing' || hasRedundancy(volume))
+  if (!tabs.some(([key]) => key === tab)) return <Redirect to={volumePath(name)} replace />
   return (
     <Tabs value={tab} onChange={open} keepMounted={false}>
       <Tabs.List mb="lg">
-        <Tabs.Tab value="summary">Summary</Tabs.Tab>
-        {hasRedundancy(volume) && <Tabs.Tab value="healing">Healing</Tabs.Tab>}
-        <Tabs.Tab value="snapshots">Snapshots</Tabs.Tab>
-        <Tabs.Tab value="geo-replication">Geo-replication</Tabs.Tab>
-        <Tabs.Tab value="integrity">Integrity</Tabs.Tab>
-        <Tabs.Tab value="clients">Clients</Tabs.Tab>
-        <Tabs.Tab value="shares">Shares</Tabs.Tab>
-        <Tabs.Tab value="quota">Quota</Tabs.Tab>
-        <Tabs.Tab value="options">Options</Tabs.Tab>
-        <Tabs.Tab value="events">Events</Tabs.Tab>
+        {tabs.map(([key, title]) => (
+          <Tabs.Tab key={key} value={key}>
+            {title}
+          </Tabs.Tab>
+        ))}
       </Tabs.List>
       <Tabs.Panel value="summary">
         <Summary volume={volume} />

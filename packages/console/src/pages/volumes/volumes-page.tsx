@@ -7,7 +7,6 @@ import { Database, SearchX } from 'lucide-react'
 import { useState } from 'react'
 import { useProtection, useVolumes } from '../../api/queries.ts'
 import { count } from '../../format.ts'
-import { CapacityBar } from '../../ui/capacity-bar.tsx'
 import { type Column, DataTable, PAGE_SIZE, pageCount, Stacked } from '../../ui/data-table.tsx'
 import { Empty } from '../../ui/empty.tsx'
 import { Loaded } from '../../ui/loaded.tsx'
@@ -19,6 +18,7 @@ import { describeTopology, VOLUME_TYPES } from '../../volume-types.ts'
 import { ProtectionCell } from '../protection/protection-status.tsx'
 import { CreateVolumeButton } from './create-volume-button.tsx'
 import { BrickGlyphs, VolumeStatus } from './states.tsx'
+import { UsableSpaceBar } from './usable-space.tsx'
 
 const TYPING_PAUSE_MS = 150
 
@@ -36,7 +36,7 @@ const columnsWith = (protection: readonly VolumeProtection[] = []): Column<Inven
     ),
   },
   { title: 'Bricks', width: 240, cell: volume => <BrickGlyphs volume={volume} /> },
-  { title: 'Usable space', width: 240, cell: volume => <CapacityBar capacity={volume.capacity} /> },
+  { title: 'Usable space', width: 240, cell: volume => <UsableSpaceBar volume={volume} /> },
 ]
 
 const FILTERS: { value: HealthState | 'all'; label: string }[] = [
@@ -95,7 +95,7 @@ export function VolumesPage() {
       <Panel
         flush
         title={total === undefined ? 'Volumes' : count(total, 'volume')}
-        description="Used space is that of the disks, so volumes on the same disks show the same use."
+        description="Without a quota, used space is that of the disks, so volumes on the same disks show the same use."
         actions={filters}
       >
         <Loaded query={volumes}>

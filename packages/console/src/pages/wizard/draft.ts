@@ -80,7 +80,7 @@ export function isComplete({ name, placement, size, bricks }: Draft): boolean {
 export function planRequest(draft: Draft): PlanRequest {
   const placement =
     draft.placement === 'size'
-      ? { sizeBytes: sizeBytes(draft.size) }
+      ? { sizeBytes: sizeBytes(draft.size), limit: draft.limit }
       : { bricks: parsePlaces(draft.bricks) }
   return { name: draft.name, ...topologyOf(draft), ...placement }
 }
@@ -111,11 +111,13 @@ async function admitHosts({ name, ...draft }: Draft): Promise<readonly string[]>
 
 async function createAndStart(draft: Draft, plan: VolumePlan): Promise<unknown> {
   const { name, start, force, limit } = draft
-  if (draft.placement === 'size')
+  const bricks = plan.bricks.map(({ host, path }) => ({ host, path }))
+  if (draft.placement === 'size') {
+    const size = { sizeBytes: sizeBytes(draft.size), limit }
     return call('provisionVolume', {
-      body: { name, ...topologyOf(draft), sizeBytes: sizeBytes(draft.size), start, limit },
+      body: { name, ...topologyOf(draft), ...size, start, plan: { bricks } },
     })
-  const bricks = parsePlaces(draft.bricks)
+  }
   const created = await call('createVolume', { body: { name, ...plan.shape, bricks, force } })
   if (!start) return created
   // The volume exists now, so a failed start must not leave the wizard open for a second attempt.

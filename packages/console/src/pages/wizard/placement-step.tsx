@@ -28,6 +28,7 @@ export function PlacementStep({ draft, update }: StepProps) {
       <Stack>
         <TextInput
           label="Name"
+          data-field="name"
           description="Letters, digits, - and _"
           required
           autoFocus
@@ -117,6 +118,7 @@ function ByBricks({ draft, update }: StepProps) {
     <>
       <Textarea
         label="Bricks"
+        data-field="bricks"
         description="One HOST:/PATH on each line. Consecutive bricks form a set."
         rows={6}
         required

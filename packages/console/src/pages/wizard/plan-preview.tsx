@@ -3,21 +3,27 @@
 import { type PlannedBrick, sizeText, type VolumePlan } from '@ashlar/contract'
 import { SimpleGrid, Stack, Text } from '@mantine/core'
 import { BrickMap, BrickPath } from '../../ui/brick-map.tsx'
+import { sizeBytes } from '../../ui/fields.tsx'
+import { Failure } from '../../ui/form.tsx'
 import { Notice, Warnings } from '../../ui/notice.tsx'
 import { Panel } from '../../ui/panel.tsx'
+import { VOLUME_TYPES } from '../../volume-types.ts'
+import type { Draft } from './draft.ts'
 import type { Preview } from './use-plan.ts'
 
 export function PlanPreview({
   title,
-  preview: { plan, error },
+  draft,
+  preview: { plan, error, current },
 }: {
   title: string
+  draft: Draft
   preview: Preview
 }) {
   return (
-    <Panel title={title}>
+    <Panel title={title} description={plan && current ? describe(draft, plan) : undefined}>
       {plan && <Plan plan={plan} />}
-      {error && <Notice tone="critical">{error.message}</Notice>}
+      {error && <Failure error={error} />}
       {!plan && !error && (
         <Text c="dimmed">
           Enter a name and a size or bricks to see the usable space and what may fail.
@@ -25,6 +31,15 @@ export function PlanPreview({
       )}
     </Panel>
   )
+}
+
+/** The type, and what the size means. */
+function describe({ placement, size, limit }: Draft, { type, shape }: VolumePlan): string {
+  const counts = Object.entries(shape).map(([key, value]) => `${key} ${value}`)
+  const kind = [`${VOLUME_TYPES[type].label} volume`, ...counts].join(', ')
+  if (placement === 'bricks') return `${kind}. It can fill the file systems of its bricks.`
+  const meaning = limit ? 'enforced as a quota' : 'which guides placement and is not a quota'
+  return `${kind}. Size ${sizeText(sizeBytes(size))}, ${meaning}.`
 }
 
 function Plan({ plan }: { plan: VolumePlan }) {

@@ -18,19 +18,22 @@ export interface Preview {
 export function usePlan(draft: Draft): Preview {
   const [settled] = useDebouncedValue(draft, TYPING_PAUSE_MS)
   const enabled = isComplete(settled)
-  const { data, error, isPlaceholderData } = useQuery({
+  const { data, error, isFetching } = useQuery({
     queryKey: ['api', 'plan', planKey(settled)],
     queryFn: async () => call('planVolume', { body: planRequest(settled) }),
     enabled,
     placeholderData: keepPreviousData,
+    // The bricks must not change under the eyes of an operator who returns to confirm them.
+    refetchOnWindowFocus: false,
+    refetchOnReconnect: false,
   })
   const plan = enabled && error === null ? data : undefined
-  const current = plan !== undefined && planKey(settled) === planKey(draft) && !isPlaceholderData
+  const current = plan !== undefined && planKey(settled) === planKey(draft) && !isFetching
   return { plan, error: error ?? undefined, current }
 }
 
 /** The review's fields do not affect the plan. A new request would disable its button just before the click. */
 function planKey(draft: Draft): string {
   const review = { start: undefined, protect: undefined, secure: undefined, hosts: undefined }
-  return JSON.stringify({ ...draft, ...review })
+  return JSON.stringify({ ...draft, ...review, force: undefined })
 }

@@ -1,10 +1,12 @@
 /** Creates a volume in three steps: its type, its name and bricks, and a review. */
 
-import { Button, Checkbox, Grid, Group, Stack, Stepper, TextInput } from '@mantine/core'
-import { useState } from 'react'
-import { Link, useLocation } from 'wouter'
+import { Box, Button, Checkbox, Grid, Group, Stack, Stepper, TextInput } from '@mantine/core'
+import { useSessionStorage } from '@mantine/hooks'
+import { useMemo } from 'react'
+import { Link, Redirect, useLocation } from 'wouter'
 import { useChange } from '../../api/use-change.ts'
-import { Notice } from '../../ui/notice.tsx'
+import { ForceCheckbox } from '../../ui/fields.tsx'
+import { Failure, Form, ignoreSecondClick } from '../../ui/form.tsx'
 import { Page } from '../../ui/page.tsx'
 import { volumePath } from '../../ui/volume-link.tsx'
 import { createVolume, type Draft, NEW_DRAFT } from './draft.ts'
@@ -13,32 +15,38 @@ import { PlanPreview } from './plan-preview.tsx'
 import { TypeStep } from './type-step.tsx'
 import { usePlan } from './use-plan.ts'
 
+/** Each step has a URL, so that the browser's Back leads to the previous one. */
+const STEPS = [undefined, 'bricks', 'review']
 const REVIEW = 2
 
-export function WizardPage() {
+export function WizardPage({ step: stepName }: { step: string | undefined }) {
   const [, navigate] = useLocation()
-  const [step, setStep] = useState(0)
-  const [draft, setDraft] = useState(NEW_DRAFT)
-  const update = (change: Partial<Draft>) => setDraft(old => ({ ...old, ...change }))
+  const step = STEPS.indexOf(stepName)
+  // The draft outlasts a visit to another page, and a reload.
+  const [edits, setEdits, discard] = useSessionStorage<Partial<Draft>>({
+    key: 'ashlar-volume-draft',
+    defaultValue: NEW_DRAFT,
+    getInitialValueInEffect: false,
+  })
+  const draft = useMemo(() => ({ ...NEW_DRAFT, ...edits }), [edits])
+  const update = (change: Partial<Draft>) => setEdits(old => ({ ...old, ...change }))
   const preview = usePlan(draft)
   const create = useChange({
     run: async () => preview.plan && createVolume(draft, preview.plan),
     done: `${draft.name} is created.`,
-    onDone: () => navigate(volumePath(draft.name)),
+    onDone: () => {
+      navigate(volumePath(draft.name), { replace: true })
+      discard()
+    },
   })
   const go = (next: number) => {
-    create.reset()
-    setStep(next)
+    create.dismiss()
+    navigate(['/create-volume', STEPS[next]].filter(Boolean).join('/'))
   }
+  if (step < 0) return <Redirect to="/create-volume" replace />
   return (
     <Page title="Create a volume" subtitle="Nothing changes until the last step">
-      <form
-        onSubmit={event => {
-          event.preventDefault()
-          if (step === REVIEW) create.mutate()
-          else go(step + 1)
-        }}
-      >
+      <Form onSubmit={() => (step === REVIEW ? create.start() : go(step + 1))}>
         <Stack gap="lg">
           <Stepper
             active={step}
@@ -55,12 +63,20 @@ export function WizardPage() {
                   <PlacementStep draft={draft} update={update} />
                 </Grid.Col>
                 <Grid.Col span={{ base: 12, md: 7.5 }}>
-                  <PlanPreview title="Preview" preview={preview} />
+                  <PlanPreview title="Preview" draft={draft} preview={preview} />
                 </Grid.Col>
               </Grid>
             </Stepper.Step>
             <Stepper.Step label="Review">
-              <PlanPreview title={`Review ${draft.name}`} preview={preview} />
+              <PlanPreview title={`Review ${draft.name}`} draft={draft} preview={preview} />
+              {draft.placement === 'bricks' && (
+                <Box mt="lg">
+                  <ForceCheckbox
+                    checked={draft.force}
+                    onChange={event => update({ force: event.target.checked })}
+                  />
+                </Box>
+              )}
               <TextInput
                 mt="lg"
                 maw={640}
@@ -79,7 +95,7 @@ export function WizardPage() {
               <Checkbox
                 mt="sm"
                 label="Protect it with scrubs and hourly snapshots"
-                description="Scrubs read all files every two weeks. Snapshots keep deleted data for a week, and are left out where each would be a full copy."
+                description="Scrubs read all files every two weeks. Snapshots keep deleted data for a week, are visible to users in .snaps, and are left out where each would be a full copy."
                 disabled={!draft.start}
                 checked={draft.start && draft.protect}
                 onChange={event => update({ protect: event.target.checked })}
@@ -93,10 +109,10 @@ export function WizardPage() {
               />
             </Stepper.Step>
           </Stepper>
-          {create.error !== null && <Notice tone="critical">{create.error.message}</Notice>}
+          {create.error !== null && <Failure error={create.error} />}
           <Group justify="flex-end" gap="xs">
             {step === 0 ? (
-              <Button variant="default" component={Link} href="/volumes">
+              <Button variant="default" component={Link} href="/volumes" onClick={discard}>
                 Cancel
               </Button>
             ) : (
@@ -108,12 +124,13 @@ export function WizardPage() {
               type="submit"
               disabled={step > 0 && !preview.current}
               loading={create.isPending}
+              onClick={ignoreSecondClick}
             >
               {step === REVIEW ? 'Create volume' : 'Next'}
             </Button>
           </Group>
         </Stack>
-      </form>
+      </Form>
     </Page>
   )
 }
