@@ -25,6 +25,7 @@ export const LONG_COSTS = {
   'e2e/pool/bad-week.long.test.ts': { 'Friday': 150, rest: 170 },
   'e2e/bricks/brick-place.long.test.ts': { 'wrong place': 40, rest: 80 },
   'e2e/management/console.long.test.ts': 115,
+  'e2e/management/console-previews.long.test.ts': 110,
   'e2e/integrations/csi.long.test.ts': 60,
   'e2e/management/diagnostics.long.test.ts': 45,
   'e2e/bricks/empty-brick.long.test.ts': 30,

@@ -41,7 +41,7 @@ export async function openPage(
   page.on('request', request => {
     if (!request.url().startsWith(`${origin}/`)) incidents.push(`request: ${request.url()}`)
   })
-  await page.goto(origin)
+  await page.goto(`${origin}/`)
   return page
 }
 
