@@ -1,4 +1,5 @@
-// Every parser of text that people write consumes its whole input, or refuses it and names the place.
+// Every parser of text that people write consumes its whole input, or refuses it and names the
+// place.
 // ASHLAR_SEED chooses other inputs, and ASHLAR_SECONDS goes on for that long with each parser.
 import { setImmediate } from 'node:timers/promises'
 import * as contract from '@ashlar/contract'
@@ -65,7 +66,9 @@ function edited(samples: readonly string[], inserted = noise): fc.Arbitrary<stri
   })
 }
 
-/** Undefined for a refusal, whose message must match `names`. The language's own errors are bugs. */
+/**
+ * Undefined for a refusal, whose message must match `names`. The language's own errors are bugs.
+ */
 async function attempt<T>(parse: () => T, names = /(?:)/): Promise<Awaited<T> | undefined> {
   try {
     return await parse()

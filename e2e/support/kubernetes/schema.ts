@@ -48,7 +48,8 @@ export function describeFields(kubelet: Buffer): { ours: string[]; theirs: strin
   const named = (list, name: string) =>
     list.find(each => each.name === name || protobuf.util.camelCase(each.name) === name)
 
-  // CSI 1.13 has replaced a volume's condition with its health, so a kubelet knows only one of them.
+  // CSI 1.13 has replaced a volume's condition with its health, so a kubelet knows only one of
+  // them.
   const hasHealth = named(types.get('.csi.v1.Node').method, 'NodeGetVolumeHealth') !== undefined
   const absent = hasHealth ? /^(volumeCondition|VOLUME_CONDITION)$/ : /VolumeHealth$|_HEALTH$/
   const known = <T>(table: Record<string, T>) =>

@@ -30,7 +30,10 @@ async function onTree(fs: Fs, f: string, call: (at: string) => Promise<unknown>)
   return [code, (await fs.readdir(at)).toSorted(), await fs.readdir(`${at}/d`)]
 }
 
-/** The public members of an object, inherited ones too, that Node's object has and `ours` lacks or types otherwise. */
+/**
+ * The public members of an object, inherited ones too, that Node's object has and `ours` lacks or
+ * types otherwise.
+ */
 function missing(ours: object, nodes: object): string[] {
   const names = []
   for (let at = nodes; at !== Object.prototype; at = Object.getPrototypeOf(at))

@@ -1,4 +1,6 @@
-/** From Ubuntu 25.04 on, an AppArmor profile lets fusermount3 mount only below a few directories. */
+/**
+ * From Ubuntu 25.04 on, an AppArmor profile lets fusermount3 mount only below a few directories.
+ */
 
 import { existsSync } from 'node:fs'
 

@@ -17,7 +17,9 @@ export interface SecuritySettings {
   readonly tls?: TlsPaths | undefined
   readonly credentials?: string | undefined
   readonly requireTls?: boolean | undefined
-  /** Overrides the file `secure-access`. With credentials, connections to glusterd always use TLS. */
+  /**
+   * Overrides the file `secure-access`. With credentials, connections to glusterd always use TLS.
+   */
   readonly secureManagement?: boolean | undefined
 }
 

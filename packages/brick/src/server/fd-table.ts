@@ -6,7 +6,10 @@
 
 import { assert, type Fd } from '@ashlar/core'
 
-/** A client opens a file again before it closes the old descriptor, so reopens may exceed the limit by this many. */
+/**
+ * A client opens a file again before it closes the old descriptor, so reopens may exceed the limit
+ * by this many.
+ */
 const REOPEN_RESERVE = 64
 
 /**
@@ -54,8 +57,8 @@ export class FdTable {
   }
 
   /**
-   * A reopen does not count against the client's own limit. It replaces a descriptor of the client's
-   * previous connection, for which that limit has been checked.
+   * A reopen does not count against the client's own limit. It replaces a descriptor of the
+   * client's previous connection, for which that limit has been checked.
    */
   isFull(isReopen = false): boolean {
     return this.#share.left <= (isReopen ? -REOPEN_RESERVE : this.#open.size)

@@ -152,7 +152,8 @@ function isFile(path: string): boolean {
 function backupServers(list: string, warnings: string[]): string[] {
   if (isIPv6(list)) return [list]
   const servers = list.match(/\[[^\]]*\]|[^:]+/g) ?? []
-  // A number is a port, or a piece of an IPv6 address. The resolver would read it as an IPv4 address.
+  // A number is a port, or a piece of an IPv6 address. The resolver would read it as an IPv4
+  // address.
   const numbers = servers.filter(name => /^\d+$/.test(name))
   if (numbers.length > 0) {
     warnings.push(

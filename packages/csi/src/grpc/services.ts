@@ -1,7 +1,7 @@
 /**
  * The calls and fields that the driver uses, from `csi.proto` of CSI 1.9 and 1.13, and kubelet's
- * `pluginregistration/v1/api.proto`. CSI 1.13 has replaced `VOLUME_CONDITION` with `GET_VOLUME_HEALTH`;
- * the driver offers both, and each kubelet ignores the one that it lacks.
+ * `pluginregistration/v1/api.proto`. CSI 1.13 has replaced `VOLUME_CONDITION` with
+ * `GET_VOLUME_HEALTH`; the driver offers both, and each kubelet ignores the one that it lacks.
  * e2e/integrations/kubernetes.long.test.ts compares them with kubelet's schemas.
  */
 

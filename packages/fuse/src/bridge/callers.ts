@@ -75,7 +75,10 @@ export class Callers {
     return privileges === undefined ? ctx : { privileges, ...ctx }
   }
 
-  /** Costs an ordinary user one system call for each request. Reads and writes were checked at their open. */
+  /**
+   * Costs an ordinary user one system call for each request. Reads and writes were checked at their
+   * open.
+   */
   #privilegesOf({ opcode, pid, uid }: Request): Privileges | undefined {
     if (!this.#passesPrivileges || pid === 0 || opcode === Opcode.READ || opcode === Opcode.WRITE)
       return undefined
@@ -92,9 +95,9 @@ export class Callers {
 
   /**
    * True if a range of the thread's user namespace begins with `uid`, as one does with its root and
-   * with its creator. A rootless overlayfs sends every request with that user's credentials, and /proc
-   * does not show them (Documentation/filesystems/overlayfs.rst). The kernel has checked the request
-   * against the real ones.
+   * with its creator. A rootless overlayfs sends every request with that user's credentials, and
+   * /proc does not show them (Documentation/filesystems/overlayfs.rst). The kernel has checked the
+   * request against the real ones.
    */
   #isNamespaceOwner(pid: number, uid: number): boolean {
     const known = this.#known.get(pid)
@@ -106,8 +109,8 @@ export class Callers {
   }
 
   /**
-   * FUSE sends a request for an OFD lock like one for a process's lock, but the thread's system call
-   * differs. Also true while the thread has not begun to sleep, so that the caller asks again.
+   * FUSE sends a request for an OFD lock like one for a process's lock, but the thread's system
+   * call differs. Also true while the thread has not begun to sleep, so that the caller asks again.
    */
   mayWaitForOfdLock(pid: number): boolean {
     const call = this.#read(pid, 'syscall')

@@ -1,8 +1,8 @@
 /**
  * Migrates open files during a graph switch. Dentries and nodes are resolved lazily; open files are
  * reopened immediately, with their locks. A file whose brick is down, or fails for a while, is
- * reopened later. A file that is gone or loses a lock is marked lost, so that the application cannot
- * continue as if it still held the lock.
+ * reopened later. A file that is gone or loses a lock is marked lost, so that the application
+ * cannot continue as if it still held the lock.
  */
 
 import {
@@ -39,7 +39,10 @@ const ONCE_ONLY = OpenFlag.CREAT | OpenFlag.EXCL | OpenFlag.TRUNC
 /** Initial retry interval for files whose brick is down. */
 const REOPEN_RETRY_MS = 500
 const REOPEN_RETRY_MAX_MS = 5000
-/** A switch pauses for so long in all while bricks lack descriptors or memory. The mount waits meanwhile. */
+/**
+ * A switch pauses for so long in all while bricks lack descriptors or memory. The mount waits
+ * meanwhile.
+ */
 const SHORTAGE_WAIT_MS_MAX = 30_000
 const SHORTAGE_RETRY_MS = 50
 
@@ -256,7 +259,9 @@ export function dependsOnLocks({ locks, fd }: OpenFile): boolean {
 
 type Opened = Pick<OpenFile, 'node' | 'fd' | 'opener'>
 
-/** Fails with ENOTCONN if a later attempt may succeed. Waits out a shortage while `budget` lasts. */
+/**
+ * Fails with ENOTCONN if a later attempt may succeed. Waits out a shortage while `budget` lasts.
+ */
 export async function reopen(
   state: BridgeState,
   file: Opened,

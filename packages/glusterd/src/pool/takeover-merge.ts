@@ -76,8 +76,8 @@ function mergeVolumes(entries: readonly CensusEntry[]): Map<string, Volume> {
 }
 
 /**
- * `quota.conf` has a version of its own. The copies of the highest version are united, because the file
- * only names the limited directories, and the bricks have the limits.
+ * `quota.conf` has a version of its own. The copies of the highest version are united, because the
+ * file only names the limited directories, and the bricks have the limits.
  */
 function mergeQuotas(copies: readonly VolumeQuota[]): VolumeQuota | undefined {
   if (copies.length === 0) return undefined

@@ -1,7 +1,7 @@
 /**
- * Compares two servers' copies of a volume by their meaning. Each release of GlusterFS writes its own
- * set of keys, and an upgrade rewrites the files of some servers only. GlusterFS then rejects those
- * peers because a checksum differs, although all serve the same volume.
+ * Compares two servers' copies of a volume by their meaning. Each release of GlusterFS writes its
+ * own set of keys, and an upgrade rewrites the files of some servers only. GlusterFS then rejects
+ * those peers because a checksum differs, although all serve the same volume.
  */
 
 import { parseBoolean, parseSize, parseTime } from '@ashlar/core'

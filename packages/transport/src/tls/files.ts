@@ -90,7 +90,9 @@ export function revocationFiles(directory: string): string[] {
   throw new TlsError(`${directory} has no hashed revocation list; run openssl rehash on it`)
 }
 
-/** The settings of management connections, if they use TLS: by default, if `secure-access` exists. */
+/**
+ * The settings of management connections, if they use TLS: by default, if `secure-access` exists.
+ */
 export function secureAccess(isOn?: boolean): TlsSettings | undefined {
   if (isOn === false) return undefined
   const file = [process.env['ASHLAR_WORKDIR'] ?? WORK_DIRECTORY, WORK_DIRECTORY]

@@ -35,8 +35,9 @@ interface Waiting {
 }
 
 /**
- * Before Linux 5.8, syncfs flushes everything, but returns 0 after a failed writeback. Before 5.17, it
- * still does so when the file system's journal cannot be committed (fs/sync.c, `sync_filesystem`).
+ * Before Linux 5.8, syncfs flushes everything, but returns 0 after a failed writeback. Before 5.17,
+ * it still does so when the file system's journal cannot be committed (fs/sync.c,
+ * `sync_filesystem`).
  */
 export function syncfsReportsErrors(kernel: string = sys.kernelRelease()): boolean {
   const [major = 0, minor = 0] = kernel.split('.').map(part => Number.parseInt(part, 10))

@@ -19,8 +19,9 @@ export const SEARCH_MODULE = 'glusterfs_fuse'
 /** A share keeps these if [global] has them. Others could replace the way in which files are stored. */
 const OPERATOR_MODULES = ['audit', 'extd_audit', 'full_audit', 'recycle', 'virusfilter']
 /**
- * Finder's metadata stays where a share without `fruit` has it. The `._` files that hold resource forks
- * are not listed: each vanishes with its file, and a client that deletes a folder would then fail.
+ * Finder's metadata stays where a share without `fruit` has it. The `._` files that hold resource
+ * forks are not listed: each vanishes with its file, and a client that deletes a folder would then
+ * fail.
  */
 const FRUIT_DEFAULTS = {
   'fruit:metadata': 'stream',
@@ -71,14 +72,20 @@ export function hasModule(name: string): boolean {
   return hasLibrary(`samba/vfs/${name}.so`)
 }
 
-/** These parameters differ from those of earlier releases, and an upgrade must not disconnect the clients. */
+/**
+ * These parameters differ from those of earlier releases, and an upgrade must not disconnect the
+ * clients.
+ */
 function comparableSections(text: string): Map<string, string> {
   const changed =
     /^ *(level2 oplocks|fruit:veto_appledouble|delete veto files|vfs mkdir use tmp name) =.*\n/gm
   return sectionsOf(text.replaceAll(changed, ''))
 }
 
-/** Earlier versions complain of the parameters that 4.22 has added. An unknown version counts as a later one. */
+/**
+ * Earlier versions complain of the parameters that 4.22 has added. An unknown version counts as a
+ * later one.
+ */
 function isFrom422(version: string): boolean {
   return Number(/^Version 4\.(\d+)/m.exec(version)?.[1] ?? Infinity) >= 22
 }
@@ -90,8 +97,8 @@ export function globalSection(shares: readonly MountedShare[], version: string):
 }
 
 /**
- * From 4.22 on, Samba creates a folder under a temporary name and renames it. WORM refuses that rename,
- * and so does a distributed volume while a brick is down.
+ * From 4.22 on, Samba creates a folder under a temporary name and renames it. WORM refuses that
+ * rename, and so does a distributed volume while a brick is down.
  */
 export function mkdirParameter(version: string): string {
   return isFrom422(version) ? '  vfs mkdir use tmp name = no\n' : ''
@@ -131,7 +138,8 @@ function section({ share, volume, path }: MountedShare, globals: Globals): strin
   const fruit = Object.entries(share.fruit === true ? FRUIT_DEFAULTS : {}).map(
     ([name, value]) => `  ${name} = ${globals(name) ?? value}\n`,
   )
-  // A leftover `._` file must not keep a folder that looks empty. The operator's own vetoed files stay.
+  // A leftover `._` file must not keep a folder that looks empty. The operator's own vetoed files
+  // stay.
   if (share.fruit === true && globals('veto files', 'delete veto files') === undefined)
     fruit.push('  delete veto files = yes\n')
   return `
