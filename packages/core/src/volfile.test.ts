@@ -96,6 +96,7 @@ describe('volfiles', () => {
     ['words inside', 'volume a\n typ x/y\nend-volume', 2, 'not understood'],
     ['a volume within one', 'volume a\n type x/y\nvolume b', 3, 'no end-volume'],
     ['an option without value', 'volume a\n option k\n type x/y\nend-volume', 2, 'no value'],
+    ['an option without a name', 'volume a\n option #k v\n option l w', 2, 'name of the option'],
     ['an invisible word', 'volume a type x/y end-volume\n\u200B', 2, "'<U+200B>' stands outside"],
     ['two open quotation marks', 'volume a\n option k "v\n option l "w\n', 2, 'not closed'],
     ['an open quotation mark', 'volume a\n option k "v', 2, 'not closed'],

@@ -82,7 +82,10 @@ export function parseVolfile(text: string): Volfile {
   const lineNow = (): number => all[at]?.line ?? all.at(-1)?.line ?? 1
   const take = (what: string): string => {
     const word = all[at]
-    if (word === undefined) throw new VolfileError(lineNow(), `${what} is missing`)
+    const { line } = all[at - 1] as Word
+    // A keyword on a later line begins the next statement.
+    if (word === undefined || (word.line > line && keyword(word) !== undefined))
+      throw new VolfileError(line, `${what} is missing`)
     at += 1
     return word.text
   }
