@@ -1,11 +1,15 @@
 /** The list of refused clients, and the order of the bricks' records of access rules. */
 
+import { mkdirSync, mkdtempDisposableSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { type Clock, type Env, systemRandom } from '@ashlar/core'
 import { describe, expect, test } from 'vitest'
+import { emptyDefinition } from '../../../model/definition/definition.ts'
+import { withTombstones } from '../../../model/definition/tombstones.ts'
 import { newVolumeAccess } from '../../../model/volume/access.ts'
 import { newVolume } from '../../volumes/shape.ts'
 import { REFUSAL_LISTED_MS, REFUSALS_MAX, RefusedClients } from './refused-clients.ts'
-import { isNewer } from './rollback-guard.ts'
+import { isNewer, RollbackGuard } from './rollback-guard.ts'
 
 describe('refused clients', () => {
   function start() {
@@ -50,4 +54,26 @@ test.each([
   const position = { epoch: 2, epochId: 'b', generation: 20, uncommitted: 0 }
   const current = { volume: 'id', digest: '', volumeVersion: 5, ...position }
   expect(isNewer({ ...current, ...stored }, current)).toBe(expected)
+})
+
+test.each([
+  ['committed', ['token'], false],
+  ['uncommitted', [], true],
+])('the end of a pending revocation that is %s holds the server: %j %s', async (_, ids, isHeld) => {
+  using brick = mkdtempDisposableSync(`${tmpdir()}/ashlar-rules-`)
+  mkdirSync(`${brick.path}/.glusterfs`)
+  const volume = newVolume({ name: 'gv0', bricks: [] }, [], { random: systemRandom() } as Env)
+  const state = {
+    definition: withTombstones(emptyDefinition(100_000), ids),
+    position: { epoch: 1, epochId: 'a', generation: 7 },
+    volumes: () => [volume],
+    localBricks: () => [brick],
+  }
+  const revocations = { pending: ['token'] }
+  const env = { clock: { after: () => ({ cancel() {} }) } }
+  const guard = new RollbackGuard({ env, state, revocations } as never)
+  await guard.check()
+  revocations.pending = []
+  await guard.check()
+  expect(guard.objection !== undefined).toBe(isHeld)
 })

@@ -101,13 +101,18 @@ export class RollbackGuard {
 
   /** Tokens, credentials and invitations are withdrawn for the whole pool. */
   #sharedRules(): string {
+    return hashOf([TOMBSTONES.read(this.#pool.state.definition), this.#uncommitted().toSorted()])
+  }
+
+  /** A revocation stays pending for a moment after its commit, and then ends without a new generation. */
+  #uncommitted(): string[] {
     const { state, revocations } = this.#pool
-    return hashOf([TOMBSTONES.read(state.definition), revocations.pending.toSorted()])
+    const committed = TOMBSTONES.read(state.definition)
+    return revocations.pending.filter(id => !committed.includes(id))
   }
 
   #recordOf(volume: Volume, shared: string): AccessRulesRecord {
-    const { state, revocations } = this.#pool
-    const { definition, position } = state
+    const { definition, position } = this.#pool.state
     const digest = hashOf([
       shared,
       RULE_KEYS.map(key => volume.options.get(key)),
@@ -121,7 +126,7 @@ export class RollbackGuard {
       epoch: position.epoch,
       epochId: position.epochId,
       generation: position.generation,
-      uncommitted: revocations.pending.length,
+      uncommitted: this.#uncommitted().length,
     }
   }
 }
