@@ -13,7 +13,11 @@ const UNLINK = 5
 /** Only the replica `holder` keeps the files. The self-heal daemon is stopped. */
 async function interruptUnlinks(holder: number, names: string[], options = {}) {
   const plan = { ...makePlan(1, { shape: 'replica-3' }), clients: 3, options, limits: {} }
-  const rig = await DirectedVolume.start({ ...plan, volumeOptions: UNFLUSHED, notifications: false })
+  const rig = await DirectedVolume.start({
+    ...plan,
+    volumeOptions: UNFLUSHED,
+    notifications: false,
+  })
   const { cluster } = rig
   const [dying, healing, reader] = cluster.clients
   for (const name of names) await rig.finish(dying.volume.write(`/${name}`, TEXT))
