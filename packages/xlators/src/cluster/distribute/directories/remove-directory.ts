@@ -16,7 +16,7 @@ import {
   type Subvolume,
 } from '@ashlar/core'
 import { asDirectory, mergeDirectoryStats } from './directory-stats.ts'
-import { parentLoc } from './directories.ts'
+import { parentLoc, placeOf } from './directories.ts'
 import { acquire, type HeldLocks } from '../locks/held-locks.ts'
 import { placementOn } from './layout-check.ts'
 import { dropLeftovers } from './leftovers.ts'
@@ -81,7 +81,7 @@ async function rmdirEverywhere(
   return reply
 }
 
-/** Locks the name on its hashed subvolume, if it has one. */
+/** Locks the name on its hashed subvolume. */
 async function lockName(
   volume: Distribution,
   ctx: Ctx,
@@ -89,8 +89,10 @@ async function lockName(
   verify = true,
 ): Promise<LockedName | Failure> {
   const { parent, name } = loc
-  const hashed = volume.hashedChild(parent, name)
-  if (hashed === undefined || parent === undefined) return { hashed: undefined, locks: undefined }
+  if (parent === undefined) return { hashed: undefined, locks: undefined }
+  // A layout that was read while a subvolume was down lacks that subvolume's range.
+  const hashed = await placeOf(volume, ctx, loc)
+  if ('ok' in hashed) return hashed
   await confirmCommitHash(volume, ctx, hashed)
   const locks = await acquire(volume, ctx, namespaceLocks(hashed, parentLoc(loc), name))
   if (!locks.ok) return locks
