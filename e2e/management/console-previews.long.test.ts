@@ -200,7 +200,8 @@ describe.skipIf(skipped !== undefined)('the previews of the console', { timeout:
   })
 
   test('refusals use the words and the boxes of their dialog', async () => {
-    await open('/volumes/data/quota')
+    await visit('/volumes')
+    await visit('/volumes/data/quota')
     await button('Set a limit').click()
     await dialog().getByLabel('Directory').fill('w')
     await refuses("Directory: 'w' must begin with /.")
