@@ -44,6 +44,7 @@ done < interop/fixtures/${file}`,
 function plain(text: string): string {
   return text
     .replace('Did you mean disperse.undo-log?', 'Did you mean disperse.eager-lock?')
+    .replace(/(?<=Did you mean auth\.)(allow or \.\.\.)?credentials/, 'allow or ...reject')
     .replace('{start [force]|pause|abort|status|commit [force]}', '{commit force}')
     .replace(/(?<=max-op-version +|Max supported op version is )\d+/g, 'MAX')
     .replace(/^! (volume set: notice|Warning: RDMA).*\n/gm, '')
