@@ -57,27 +57,28 @@ function mergeVolumes(entries: readonly CensusEntry[]): Map<string, Volume> {
       return volume === undefined ? [] : [{ entry, volume }]
     })
     const best = held.reduce((a, b) => (b.volume.version > a.volume.version ? b : a))
-    for (const { entry, volume } of held) {
-      if (volume.id === best.volume.id && volume.version < best.volume.version) continue
+    const current = held.filter(
+      ({ volume }) => volume.id !== best.volume.id || volume.version === best.volume.version,
+    )
+    for (const { entry, volume } of current) {
       const differences = volumeDifferences(best.volume, volume)
       if (differences.length > 0) throw conflict(name, [best.entry.name, entry.name], differences)
     }
     // Only a brick's own server knows its real path and mount directory.
     const bricks = best.volume.bricks.map(brick => {
-      const own = held.find(({ entry }) => entry.uuid === brick.peer)?.volume
-      return own?.version === best.volume.version
-        ? (own.bricks.find(({ id }) => id === brick.id) ?? brick)
-        : brick
+      const own = current.find(({ entry }) => entry.uuid === brick.peer)?.volume
+      return own?.bricks.find(({ id }) => id === brick.id) ?? brick
     })
-    const quota = mergeQuotas(held.flatMap(({ volume }) => volume.quota ?? []))
+    const quota = mergeQuotas(current.flatMap(({ volume }) => volume.quota ?? []))
     volumes.set(name, { ...best.volume, bricks, ...(quota !== undefined && { quota }) })
   }
   return volumes
 }
 
 /**
- * `quota.conf` has a version of its own. The copies of the highest version are united, because the
- * file only names the limited directories, and the bricks have the limits.
+ * `quota.conf` has a version of its own, which `quota disable` resets, so `copies` must belong to
+ * one version of the volume. The copies of the highest version are united, because the file only
+ * names the limited directories, and the bricks have the limits.
  */
 function mergeQuotas(copies: readonly VolumeQuota[]): VolumeQuota | undefined {
   if (copies.length === 0) return undefined

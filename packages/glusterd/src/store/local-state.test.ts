@@ -290,13 +290,23 @@ describe('the definitions of a GlusterFS pool', () => {
     expect(() => withBrick({ path: '/other' })).toThrow(/brick-0 is .* and 'server1:\/other'/)
   })
 
+  const withQuota = (name: string, version: number, gfid: string) => {
+    const each = entry(name)
+    const limits = [{ gfid, kind: 'bytes', serial: 0, limit: null }]
+    Object.assign(each.definition.volumes.get('rep3')!, { quota: { version, limits } })
+    return each
+  }
+
+  it('ignore the quota.conf of a server that has missed `quota disable`', () => {
+    const stale = withQuota('server3', 5, 'old')
+    Object.assign(stale.definition.volumes.get('rep3')!, { version: 0 })
+    const quotaOf = (current: typeof stale) =>
+      mergeCensus([stale, current]).volumes.get('rep3')?.quota
+    expect(quotaOf(entry('server1'))).toBeUndefined()
+    expect(quotaOf(withQuota('server1', 1, 'new'))).toMatchObject({ limits: [{ gfid: 'new' }] })
+  })
+
   it('keep the limits of the newest quota.conf, whichever server has them', () => {
-    const withQuota = (name: string, version: number, gfid: string) => {
-      const each = entry(name)
-      const limits = [{ gfid, kind: 'bytes', serial: 0, limit: null }]
-      Object.assign(each.definition.volumes.get('rep3')!, { quota: { version, limits } })
-      return each
-    }
     const { volumes } = mergeCensus([
       withQuota('server1', 1, 'a'),
       withQuota('server2', 2, 'b'),
