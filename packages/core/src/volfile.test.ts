@@ -41,7 +41,7 @@ describe('volfiles', () => {
   })
 
   it.each(recorded)('of GlusterFS are printed as they were read: %s', name => {
-    expect(printVolfile(parseVolfile(read(name)))).toBe(read(name))
+    expect(printVolfile(parseVolfile(read(name), { requireOneGraph: true }))).toBe(read(name))
   })
 
   it('are read into nodes with their options and subvolumes', () => {
@@ -97,6 +97,7 @@ describe('volfiles', () => {
     ['a volume within one', 'volume a\n type x/y\nvolume b', 3, 'no end-volume'],
     ['an option without value', 'volume a\n option k\n type x/y\nend-volume', 2, 'no value'],
     ['an option without a name', 'volume a\n option #k v\n option l w', 2, 'name of the option'],
+    ['one subvolume twice', 'volume a type x end-volume volume b\nsubvolumes a a', 2, 'twice'],
     ['an invisible word', 'volume a type x/y end-volume\n\u200B', 2, "'<U+200B>' stands outside"],
     ['two open quotation marks', 'volume a\n option k "v\n option l "w\n', 2, 'not closed'],
     ['an open quotation mark', 'volume a\n option k "v', 2, 'not closed'],

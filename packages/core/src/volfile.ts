@@ -72,11 +72,17 @@ interface Draft {
   subvolumes: string[] | undefined
 }
 
-/** Throws VolfileError with the line of the first mistake. */
-export function parseVolfile(text: string): Volfile {
+/**
+ * Throws VolfileError with the line of the first mistake. With `requireOneGraph`, a volume that is
+ * not below the last one is a mistake too: a file that is cut off after its second replica would
+ * otherwise mount that replica alone.
+ */
+export function parseVolfile(text: string, { requireOneGraph = false } = {}): Volfile {
   const all = [...words(text)]
   const nodes: VolfileNode[] = []
   const names = new Set<string>()
+  /** The lines of the volumes that are not yet the subvolume of another, by name. */
+  const tops = new Map<string, number>()
   let draft: Draft | undefined
   let at = 0
   const lineNow = (): number => all[at]?.line ?? all.at(-1)?.line ?? 1
@@ -126,6 +132,7 @@ export function parseVolfile(text: string): Volfile {
         subvolumes: draft.subvolumes ?? [],
       })
       names.add(draft.name)
+      tops.set(draft.name, draft.line)
       draft = undefined
     } else {
       throw new VolfileError(word.line, `'${word.text}' is not understood`)
@@ -134,6 +141,11 @@ export function parseVolfile(text: string): Volfile {
   if (draft !== undefined)
     throw new VolfileError(lineNow(), `volume '${draft.name}' has no end-volume`)
   if (nodes.length === 0) throw new VolfileError(1, 'no volume is defined')
+  if (requireOneGraph && tops.size > 1) {
+    const [[name, line]] = [...tops] as [[string, number]]
+    const top = nodes.at(-1)?.name
+    throw new VolfileError(line, `volume '${name}' is not below the last volume, '${top}'`)
+  }
   return { nodes }
 
   /** glusterd writes values that hold blanks without quotation marks: the value is the rest of the line. */
@@ -149,16 +161,19 @@ export function parseVolfile(text: string): Volfile {
   }
 
   function subvolumeNames(): string[] {
-    const list: string[] = []
+    const list = new Set<string>()
     while (at < all.length && keyword(all[at]) === undefined) {
       const word = all[at] as Word
       if (!names.has(word.text))
         throw new VolfileError(word.line, `subvolume '${word.text}' is not defined`)
-      list.push(word.text)
+      if (list.has(word.text))
+        throw new VolfileError(word.line, `subvolume '${word.text}' is listed twice`)
+      list.add(word.text)
+      tops.delete(word.text)
       at += 1
     }
-    if (list.length === 0) throw new VolfileError(lineNow(), 'subvolumes lists none')
-    return list
+    if (list.size === 0) throw new VolfileError(lineNow(), 'subvolumes lists none')
+    return [...list]
   }
 }
 

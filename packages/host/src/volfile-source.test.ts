@@ -1,5 +1,8 @@
 /** Which servers are asked for a volfile, how often, and when that is given up. */
 
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import {
   type Address,
   addressText,
@@ -13,8 +16,8 @@ import {
 } from '@ashlar/core'
 import { type IncomingCall, RpcServer, tcpNetwork } from '@ashlar/transport'
 import { handshakeProgram } from '@ashlar/wire'
-import { afterEach, expect, test } from 'vitest'
-import { ServerVolfileSource } from './volfile-source.ts'
+import { afterEach, expect, test, vi } from 'vitest'
+import { FileVolfileSource, ServerVolfileSource } from './volfile-source.ts'
 
 const cleanups: (() => Promise<void> | void)[] = []
 afterEach(async () => {
@@ -123,4 +126,15 @@ test.each([
   })
   const reason = `no volfile for '${volfileId}' from ${addressText(address)}: there is no such ${absence}`
   expect(await failure).toEqual([reason, true, Errno.ENOENT])
+})
+
+test('a file that is cut off after its second replica is refused', () => {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'ashlar-volfile-'))
+  const file = join(directory.path, 'cut.vol')
+  const client = (name: string) => `volume ${name}\n  type protocol/client\nend-volume\n`
+  writeFileSync(file, client('a') + client('b'))
+  const listener = { volfile: vi.fn(), failed: vi.fn() }
+  new FileVolfileSource(file).start(listener)
+  expect(listener.volfile).not.toHaveBeenCalled()
+  expect(listener.failed.mock.calls[0]?.[0]).toContain("line 1: volume 'a' is not below the last")
 })

@@ -16,6 +16,7 @@ import {
   extensionKey,
   haltOnAssertion,
   OF_MANAGEMENT,
+  parseVolfile,
   type RefusedClient,
   type TcpAddress,
   TLS_FAILURE,
@@ -70,7 +71,7 @@ export interface VolfileSource {
   newest(): Promise<string | undefined>
 }
 
-/** A file, read once. */
+/** A file, read once. It may be written by hand, so all its volumes must form one graph. */
 export class FileVolfileSource implements VolfileSource {
   readonly #path: string
   #text: string | undefined
@@ -82,6 +83,7 @@ export class FileVolfileSource implements VolfileSource {
   start(listener: VolfileListener): void {
     try {
       this.#text = decodeEditedText(readFileSync(this.#path))
+      parseVolfile(this.#text, { requireOneGraph: true })
       listener.volfile(this.#text)
     } catch (error) {
       const { code = '', message } = error as NodeJS.ErrnoException
