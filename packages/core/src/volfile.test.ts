@@ -35,6 +35,11 @@ describe('volfiles', () => {
     expect(parseVolfile(text).nodes.map(({ name }) => name)).toEqual(['a', 'b'])
   })
 
+  it("keep U+0085 within a value, which a brick's path can have", () => {
+    const [node] = parseVolfile('volume a type x\noption k /a\u0085b\nend-volume').nodes
+    expect(node?.options.get('k')).toBe('/a\u0085b')
+  })
+
   it('keep a no-break space within a value', () => {
     const [node] = parseVolfile('volume a type x\noption k\u00A0/a\u00A0b\u00A0\nend-volume').nodes
     expect(node?.options.get('k')).toBe('/a\u00A0b')

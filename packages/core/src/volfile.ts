@@ -37,7 +37,7 @@ interface Word {
   readonly gap: string
 }
 
-const LINE_END = /\r\n|[\n\r\u0085\u2028\u2029]/
+const LINE_END = /\r\n|[\n\r\u2028\u2029]/
 /** Every character of a line matches one alternative, so the scanner cannot stop early. */
 const TOKEN = /(?<blanks>\s+)|#.*|"(?<quoted>(?:[^"\\]|\\.)*)"|(?<plain>[^\s"]+)|(?<open>")/g
 
@@ -199,6 +199,15 @@ function printName(name: string): string {
 /** A value may be several words; more than one blank between them would not survive. */
 function printValue(value: string): string {
   return /[\t#]|^\s|\s$| {2}|^$/.test(value) ? `"${value}"` : value
+}
+
+/** False if a volfile with this value of an option could not be read. */
+export function fitsVolfile(value: string): boolean {
+  const printed = printValue(value)
+  return (
+    !LINE_END.test(printed) &&
+    printed.matchAll(TOKEN).every(({ groups }) => groups?.['open'] === undefined)
+  )
 }
 
 /** True when only options differ: a graph of one can be reconfigured into the other. */

@@ -133,7 +133,7 @@ function refuseLong({ host, path }: BrickDirectory): void {
 
 /** Volfiles can quote spaces, but not these characters. */
 function refuseUnwritable({ host, path }: BrickDirectory): void {
-  if (!/["\n\r\0]|\\$/.test(path)) return
+  if (!/["\n\r\u2028\u2029\0]|\\$/.test(path)) return
   throw invalid(
     `brick path ${host}:${path} has a quotation mark, a line break, or a backslash at its end: choose another.`,
   )

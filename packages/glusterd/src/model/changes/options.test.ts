@@ -75,6 +75,11 @@ describe('settings', () => {
     expect(refusal(key, value)).toMatch(/cannot be stored/)
   })
 
+  it.each(['"HIGH:!SSLv2', 'HIGH\u2028LOW', 'HIGH #\\'])('%j would break the volfiles', value => {
+    expect(refusal('ssl.cipher-list', value)).toMatch(/a volfile cannot hold/)
+    expect(refusal('ssl.cipher-list', '"HIGH:!SSLv2"')).toBeUndefined()
+  })
+
   it('user.note takes any text', () => {
     expect(refusal('user.note', 'a = b, "ü" <c>')).toBeUndefined()
   })

@@ -4,7 +4,7 @@
  */
 
 import { ManagementError, type OptionSetting } from '@ashlar/contract'
-import { optionProblem, parseBoolean } from '@ashlar/core'
+import { fitsVolfile, optionProblem, parseBoolean } from '@ashlar/core'
 import { sampleVolfiles } from '../volgen/files.ts'
 import { ACCESS_KEYS, ALLOW, CREDENTIALS } from '../volume/access.ts'
 import { isReplicated, type Volume } from '../volume/volume.ts'
@@ -167,6 +167,12 @@ function checkValues(
       ? valueProblem(row, value, nameInVolfile(row, volume))
       : spec && optionProblem(row.option, value, spec)
     if (problem !== undefined) throw new ManagementError('OPTION_INVALID', problem)
+    if (!fitsVolfile(value)) {
+      throw new ManagementError(
+        'OPTION_INVALID',
+        `The value of ${row.key} has an open quotation mark or a line break, which a volfile cannot hold`,
+      )
+    }
   }
 }
 
