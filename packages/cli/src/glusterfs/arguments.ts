@@ -204,8 +204,7 @@ export function parseGlusterfsArguments(
     fetchAttempts: attemptsOf(values['volfile-max-fetch-attempts']),
     credentials: absolute(values.credentials),
     requireTls: optional(values, 'require-tls') === true,
-    secureManagement:
-      values['secure-mgmt'] === 'auto' ? undefined : optional(values, 'secure-mgmt'),
+    secureManagement: optional(values, 'secure-mgmt'),
     tls: {
       certificateFile: absolute(values['ssl-own-cert']),
       keyFile: absolute(values['ssl-private-key']),
@@ -288,8 +287,9 @@ function normalise(words: readonly string[]): string[] {
     }
     const [, name = '', value] = /^--([a-z-]+)=(.*)$/s.exec(word) ?? []
     if (flagType(name) !== 'boolean') return [word]
-    if (switchOf(name, value) === 'on') return [`--${name}`]
-    return name === 'acl' ? ['--no-acl'] : []
+    const state = switchOf(name, value)
+    if (state === 'on') return [`--${name}`]
+    return name === 'acl' && state === 'off' ? ['--no-acl'] : []
   })
 }
 
@@ -377,7 +377,8 @@ function bridgeOptions(values: Values): BridgeOptions {
   ) as BridgeOptions
 }
 
+/** Undefined without the flag, and for `auto`: the default applies. */
 function optional(values: Values, key: keyof Values): boolean | undefined {
   const text = values[key]
-  return typeof text === 'string' ? switchOf(key, text) === 'on' : undefined
+  return typeof text === 'string' && text !== 'auto' ? switchOf(key, text) === 'on' : undefined
 }

@@ -64,6 +64,15 @@ describe('mount options', () => {
     expect(request).toMatchObject({ servers, volume: 'gv0', flags, warnings: [] })
   })
 
+  test.each(['::1', '::ffff:192.0.2.1', 'fd00::1'])('%s is a server without brackets', server => {
+    expect(parseMountWords([`${server}:/gv0`, '/mnt']).servers).toEqual([server])
+  })
+
+  test('quotation marks are no part of a backup server', () => {
+    const { servers } = parseMountWords(['a:/v', '/mnt', '-o', 'backup-volfile-servers="b:c"'])
+    expect(servers).toEqual(['a', 'b', 'c'])
+  })
+
   test('a port among the backup servers is named, and is not tried as a host', () => {
     expect(parseMountWords(['a:/v', '/mnt', '-o', 'backup-volfile-servers=b:24007'])).toMatchObject(
       {
@@ -90,6 +99,7 @@ describe('their values', () => {
     ['entry-timeout=1e99', /is not a number/],
     ['client-pid=1x', /is not an integer/],
     ['acl=of', /acl 'of' is none of/],
+    ['root-squash=of', /neither on nor off/],
     ['use-readdirp=yess', /is none of/],
     ['secure-mgmt=maybe', /is none of/],
     ['xlator-option=bogus', /xlator-option 'bogus' is not of the form/],
@@ -97,6 +107,10 @@ describe('their values', () => {
     ['fuse-mountopts=bogus', /fuse-mountopts 'bogus' is none of/],
   ])('%s is refused', (options, reason) => {
     expect(() => argumentsOf(options)).toThrow(reason)
+  })
+
+  test('auto keeps the default of a switch', () => {
+    expect(argumentsOf('use-readdirp=auto,auto-invalidation=auto,acl=auto').bridge).toEqual({})
   })
 
   test('an option of a translator', () => {

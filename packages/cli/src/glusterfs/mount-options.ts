@@ -31,7 +31,7 @@ const UNSUPPORTED = /^(auto_unmount|halo-(enabled|max-latency|m(ax|in)-replicas)
 
 const SERVER = '(?:/[^:,]+|[^/,]*)'
 const SOURCE = new RegExp(
-  `^(?!:)(${SERVER}(?:,${SERVER})*):/*(snaps/[^/:]+/[^/:]+|[^/:]+)(/.*)?$`,
+  `^(?!:[^:])(${SERVER}(?:,${SERVER})*):/*(snaps/[^/:]+/[^/:]+|[^/:]+)(/.*)?$`,
   's',
 )
 
@@ -86,7 +86,7 @@ export function parseMountWords(words: readonly string[]): MountRequest {
     else if (key === 'fuse-mountopts') kernel.push(...fuseOptions(value ?? ''))
     else if (key === 'backup-volfile-servers') servers.push(...backupServers(value ?? '', warnings))
     else if (option === 'noacl') flags.push('--no-acl')
-    else if (key === 'root-squash') flags.push(`--no-root-squash=${isOff(value) ? 'on' : 'off'}`)
+    else if (key === 'root-squash') flags.push(`--no-root-squash=${opposite(value ?? 'on')}`)
     else if (key === 'log-level' && parseLogLevel(value ?? '') === undefined)
       warnings.push(`the log level '${value ?? ''}' is not known: INFO is used`)
     else if (option === 'transport=rdma') warnings.push('RDMA is not supported: TCP is used')
@@ -149,7 +149,9 @@ function isFile(path: string): boolean {
 }
 
 /** Colons separate the servers, so an IPv6 address needs brackets unless it stands alone. */
-function backupServers(list: string, warnings: string[]): string[] {
+function backupServers(value: string, warnings: string[]): string[] {
+  // mount(8) passes the quotation marks of fstab on.
+  const list = value.replace(/^"(.*)"$/s, '$1')
   if (isIPv6(list)) return [list]
   const servers = list.match(/\[[^\]]*\]|[^:]+/g) ?? []
   // A number is a port, or a piece of an IPv6 address. The resolver would read it as an IPv4
@@ -169,6 +171,8 @@ function fuseOptions(value: string): string[] {
   return value.includes('context=') ? [value] : value.split(':')
 }
 
-function isOff(value: string | undefined): boolean {
-  return value !== undefined && parseBoolean(value) === false
+function opposite(rootSquash: string): 'on' | 'off' {
+  const isOn = parseBoolean(rootSquash)
+  if (isOn === undefined) throw new UsageError(`root-squash '${rootSquash}' is neither on nor off`)
+  return isOn ? 'off' : 'on'
 }
