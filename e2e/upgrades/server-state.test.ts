@@ -250,6 +250,21 @@ describe.skipIf(poolSkipReason() !== undefined)('a server', () => {
     expect(await server.gluster('volume info')).not.toContain('user.note')
   })
 
+  longOnly(test)('raises a quota of GlusterFS when the volume grows', async () => {
+    await server.startGlusterd()
+    await startVolume('server1:/data/1')
+    await server.gluster('volume quota gv0 enable')
+    await server.gluster('volume quota gv0 limit-usage / 10MB 60')
+    await server.stopGlusterd()
+    // As with GlusterFS, only the brick then has the value of the limit.
+    await server.sh('rm -r /var/lib/glusterd/pool; mkdir /data/storage')
+    await server.startGlusterd()
+    await server.gluster('storage add server1:/data/storage force')
+    expect(await server.gluster('volume grow gv0 10MB dry-run')).toContain('New quota: 20.0 MiB')
+    await server.gluster('volume grow gv0 10MB')
+    expect(await server.gluster('volume quota gv0 list')).toMatch(/ 20\.0MB +60%/)
+  })
+
   longOnly(test)('counts a brick that has moved to another disk in df', async () => {
     const disk = (path: string) => `mkdir -p ${path}; truncate -s 64M ${path}.img
       mkfs.ext4 -q -m0 -I 256 ${path}.img; mount -o loop ${path}.img ${path}`

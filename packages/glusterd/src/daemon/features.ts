@@ -53,6 +53,7 @@ export function createFeatures(
   const inventory = new Inventory(context)
   const refills = new RefillMonitor(context, inventory)
   const snapshots = snapshotsFeature(context, occurrences => events.journal.record(occurrences))
+  const quota = quotaFeature(context, occurrences => events.journal.record(occurrences))
   return [
     serverFeature(context, local),
     accessFeature(context, (gate, https) =>
@@ -71,7 +72,7 @@ export function createFeatures(
     failoverFeature(context, occurrences => events.journal.record(occurrences)),
     integrityFeature(context, occurrences => events.journal.record(occurrences)),
     maintenanceFeature(context, healer),
-    quotaFeature(context, occurrences => events.journal.record(occurrences)),
+    quota,
     geoReplicationFeature(
       context,
       occurrences => events.journal.record(occurrences),
@@ -96,6 +97,8 @@ export function createFeatures(
     protectionFeature(context, inventory, occurrences => events.journal.record(occurrences)),
     reportFeature(context, inventory, events.journal),
     metricsFeature(context, inventory),
-    provisioningFeature(context, inventory, occurrences => events.journal.record(occurrences)),
+    provisioningFeature(context, inventory, quota.commands, occurrences =>
+      events.journal.record(occurrences),
+    ),
   ]
 }

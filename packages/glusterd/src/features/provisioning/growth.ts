@@ -1,7 +1,6 @@
 /** Decides what a growth changes: the size, the quota and the bricks. It does no I/O. */
 
 import type { GrowRequest, GrowthPlan } from '@ashlar/contract'
-import { rootLimitOf } from '../../model/changes/quota.ts'
 import { inSets } from '../../model/volume/topology.ts'
 import {
   isReplicated,
@@ -31,11 +30,18 @@ export interface Growth {
   readonly bookings: readonly number[] | undefined
 }
 
-/** Throws SPACE_INSUFFICIENT, or PLAN_OUTDATED if the request has a plan. */
-export function growthOf(snapshot: Snapshot, volume: Volume, request: GrowRequest): Growth {
+/**
+ * `limit`: the present hard limit of `/`. Throws SPACE_INSUFFICIENT, or PLAN_OUTDATED if the
+ * request has a plan.
+ */
+export function growthOf(
+  snapshot: Snapshot,
+  volume: Volume,
+  limit: number | undefined,
+  request: GrowRequest,
+): Growth {
   const { bySizeBytes, distribute, plan: reviewed } = request
   const size = snapshot.volumes.find(({ id }) => id === volume.id)?.sizeBytes ?? null
-  const limit = rootLimitOf(volume)?.hard
   const limitBytes = limit === undefined ? undefined : limit + bySizeBytes
   if (reviewed !== undefined) {
     if (size !== null && reviewed.sizeBytes !== size + bySizeBytes)

@@ -2,6 +2,7 @@
 
 import type { Occurrence } from '../events/catalog.ts'
 import { Inventory } from '../inventory/inventory.ts'
+import type { QuotaCommands } from '../quota/commands.ts'
 import { CommandContext } from '../shared/command-context.ts'
 import type { Feature } from '../shared/feature.ts'
 import { provisioningHandlers } from './agent.ts'
@@ -13,10 +14,11 @@ import { StorageCommands } from './storage.ts'
 export function provisioningFeature(
   context: CommandContext,
   inventory: Inventory,
+  quota: QuotaCommands,
   record: (occurrences: readonly Occurrence[]) => void,
 ): Feature {
   const storage = new StorageCommands(context, inventory)
-  const provisioner = new Provisioner(context, inventory, record)
+  const provisioner = new Provisioner(context, inventory, quota, record)
   return {
     routes: {
       listStorage: () => storage.list(),

@@ -11,7 +11,7 @@ import {
   type ProvisionResult,
 } from '@ashlar/contract'
 import { Mutex } from '@ashlar/core'
-import { rootLimitOf, withRootLimit } from '../../model/changes/quota.ts'
+import { withRootLimit } from '../../model/changes/quota.ts'
 import { updateSection } from '../../pool/sections.ts'
 import { BrickChanges } from '../bricks/changes.ts'
 import { type Occurrence, occurrence } from '../events/catalog.ts'
@@ -24,7 +24,7 @@ import {
   sizesOf,
 } from '../inventory/storage-records.ts'
 import { jobWithId } from '../jobs/listing.ts'
-import { commitQuota } from '../quota/commands.ts'
+import { commitQuota, type QuotaCommands } from '../quota/commands.ts'
 import { startRebalance } from '../rebalance/rebalance.ts'
 import type { CommandContext } from '../shared/command-context.ts'
 import { newJobId } from '../../system/job-id.ts'
@@ -48,6 +48,7 @@ interface Outcome extends Pick<ProvisionResult, 'expectedMove'> {
 export class Provisioner {
   readonly #context: CommandContext
   readonly #inventory: Inventory
+  readonly #quota: QuotaCommands
   readonly #record: (occurrences: readonly Occurrence[]) => void
   /** A placement must see the allocations of the one before it. */
   readonly #mutex = new Mutex()
@@ -55,10 +56,12 @@ export class Provisioner {
   constructor(
     context: CommandContext,
     inventory: Inventory,
+    quota: QuotaCommands,
     record: (occurrences: readonly Occurrence[]) => void,
   ) {
     this.#context = context
     this.#inventory = inventory
+    this.#quota = quota
     this.#record = record
   }
 
@@ -125,7 +128,10 @@ export class Provisioner {
   }
 
   async #growth(name: string, request: GrowRequest): Promise<Growth> {
-    return growthOf(await this.#inventory.snapshot(), this.#context.find(name), request)
+    const snapshot = await this.#inventory.snapshot()
+    const volume = this.#context.find(name)
+    const limit = await this.#quota.rootLimit(volume)
+    return growthOf(snapshot, volume, limit?.hard, request)
   }
 
   async #estimate({ volume, plan, filesystems }: Growth): Promise<GrowthPlan['expectedMove']> {
@@ -139,9 +145,12 @@ export class Provisioner {
     plan: (hard: number | undefined) => number | undefined,
   ): Promise<void> {
     const context = this.#context
-    const hard = plan(rootLimitOf(context.find(name))?.hard)
+    const present = await this.#quota.rootLimit(context.find(name))
+    const hard = plan(present?.hard)
     if (hard === undefined) return
-    await context.change(() => commitQuota(context, name, volume => withRootLimit(volume, hard)))
+    await context.change(() =>
+      commitQuota(context, name, volume => withRootLimit(volume, hard, present?.softPercent)),
+    )
     const values = { volume: name, path: '/', limit: String(hard) }
     this.#record([occurrence('QUOTA_SET_USAGE_LIMIT', name, values)])
   }

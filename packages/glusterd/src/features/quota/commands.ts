@@ -1,6 +1,7 @@
 /** `volume quota`. */
 
 import { posix } from 'node:path'
+import type { Limit } from '@ashlar/brick'
 import {
   type LimitRequest,
   ManagementError,
@@ -12,6 +13,7 @@ import {
   limitsOf,
   quotaRefused,
   requireQuota,
+  rootRecordOf,
   withLimit,
   withQuotaChange,
 } from '../../model/changes/quota.ts'
@@ -117,6 +119,15 @@ export class QuotaCommands {
     const event = kind === 'bytes' ? 'QUOTA_SET_USAGE_LIMIT' : 'QUOTA_SET_OBJECTS_LIMIT'
     this.#event(event, name, { path, limit: String(hard) })
     return this.#reply(name, changed, brief)
+  }
+
+  /** The limit on the bytes of `/`. Only the bricks have its value if GlusterFS has set it. */
+  async rootLimit(volume: Volume): Promise<Limit | undefined> {
+    const record = rootRecordOf(volume)
+    if (record?.limit !== null) return record?.limit
+    const gfid = await this.#locate(volume, '/')
+    const { objects } = await this.#summer.sum(volume, { ...PLAIN_SUM, only: [gfid] })
+    return objects.get(gfid)?.limits.get('bytes')?.limit ?? undefined
   }
 
   async removeLimit(

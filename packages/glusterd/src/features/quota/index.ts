@@ -36,7 +36,7 @@ const QUOTA_DAEMON: Service = {
 export function quotaFeature(
   context: CommandContext,
   record: (occurrences: readonly Occurrence[]) => void,
-): Feature {
+): Feature & { readonly commands: QuotaCommands } {
   const summer = new Summer(context)
   const monitor = new Monitor(context, summer, record)
   const feeder = new Feeder(context, summer, sum => monitor.observe(sum))
@@ -47,6 +47,7 @@ export function quotaFeature(
   }
   const commands = new QuotaCommands(context, summer, record)
   return {
+    commands,
     routes: {
       getQuota: ({ name, query }) => commands.view(name, query),
       setQuota: ({ name, body }) => commands.change(name, body),

@@ -102,14 +102,20 @@ export function withLimit(
 
 /** The byte limit of the whole volume, if the definition has its value. */
 export function rootLimitOf(volume: Volume): Limit | undefined {
-  return (
-    limitsOf(volume).find(({ gfid, kind }) => gfid === ROOT && kind === 'bytes')?.limit ?? undefined
-  )
+  return rootRecordOf(volume)?.limit ?? undefined
+}
+
+/** The record has no value if GlusterFS has set the limit. */
+export function rootRecordOf(volume: Volume): LimitRecord | undefined {
+  return limitsOf(volume).find(({ gfid, kind }) => gfid === ROOT && kind === 'bytes')
 }
 
 /** Limits the whole volume, and enables quota if necessary. */
-export function withRootLimit(volume: Volume, hard: number): Volume {
+export function withRootLimit(
+  volume: Volume,
+  hard: number,
+  softPercent = rootLimitOf(volume)?.softPercent ?? null,
+): Volume {
   const enabled = hasQuota(volume) ? volume : withQuotaChange(volume, { enabled: true })
-  const softPercent = rootLimitOf(volume)?.softPercent ?? null
   return withLimit(enabled, { gfid: ROOT, kind: 'bytes' }, { hard, softPercent })
 }
