@@ -24,6 +24,11 @@ describe('places', () => {
     ])
   })
 
+  test('may share a line, and may have blanks in their paths', () => {
+    const paths = parsePlaces('a:/1 b:/2, c:/my disk,\nd:/4').map(({ path }) => path)
+    expect(paths).toEqual(['/1', '/2', '/my disk', '/4'])
+  })
+
   test.each(['/data', ':/data', 'host:data'])('%s is rejected by name', text => {
     expect(() => parsePlace(text)).toThrow(text)
   })

@@ -15,10 +15,10 @@ export function parsePlace(text: string): BrickPlaceView {
   return { host: name.slice(0, colon), path: name.slice(colon + 1) }
 }
 
-/** One place on each line that is not blank. */
+/** A place ends with its line, or where the next begins, as in the words of a pasted command. */
 export function parsePlaces(text: string): BrickPlaceView[] {
   return text
-    .split('\n')
+    .split(/\n|(?<![\s,;])[\s,;]+(?=[^\s,;/]+:\/)/)
     .filter(line => line.trim() !== '')
     .map(parsePlace)
 }
