@@ -87,11 +87,16 @@ describe.skipIf(gatewaySkipReason() !== undefined)('shares', { timeout: STEP_MS_
     await client.sh('cmp /run/fork /run/back')
   })
 
-  test('SMB deletes a folder with resource forks, and one with a leftover fork', async () => {
+  test('SMB deletes a folder with resource forks', async () => {
     await run('mkdir forks; put /run/text forks/a; put /run/text forks/a:AFP_Resource')
-    await client.sh('touch /mnt/forks/._gone')
     await run('deltree forks')
     await client.sh('test ! -e /mnt/forks')
+  })
+
+  test('the removal of a folder over SMB deletes nothing that the share hides', async () => {
+    await client.sh('mkdir -m 777 /mnt/hidden /mnt/hidden/._d; echo kept > /mnt/hidden/._d/f')
+    await expect(run('rmdir hidden')).rejects.toThrow('DIRECTORY_NOT_EMPTY')
+    expect(await client.sh('cat /mnt/hidden/._d/f')).toContain('kept')
   })
 
   test('SMB deletes a name of 253 bytes, and a longer one only with `fruit off`', async () => {

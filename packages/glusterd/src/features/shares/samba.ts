@@ -78,7 +78,7 @@ export function hasModule(name: string): boolean {
  */
 function comparableSections(text: string): Map<string, string> {
   const changed =
-    /^ *(level2 oplocks|fruit:veto_appledouble|delete veto files|vfs mkdir use tmp name) =.*\n/gm
+    /^ *(level2 oplocks|fruit:veto_appledouble|vfs mkdir use tmp name) =.*\n/gm
   return sectionsOf(text.replaceAll(changed, ''))
 }
 
@@ -138,10 +138,6 @@ function section({ share, volume, path }: MountedShare, globals: Globals): strin
   const fruit = Object.entries(share.fruit === true ? FRUIT_DEFAULTS : {}).map(
     ([name, value]) => `  ${name} = ${globals(name) ?? value}\n`,
   )
-  // A leftover `._` file must not keep a folder that looks empty. The operator's own vetoed files
-  // stay.
-  if (share.fruit === true && globals('veto files', 'delete veto files') === undefined)
-    fruit.push('  delete veto files = yes\n')
   return `
 [${share.name}]
   path = ${path}

@@ -116,9 +116,3 @@ test('Samba 4.22 creates a folder without a rename', () => {
   const line = '  vfs mkdir use tmp name = no\n'
   expect(versions.map(mkdirParameter)).toEqual(['', line, line])
 })
-
-test("hidden resource forks go with their folder, but the operator's vetoed files do not", async () => {
-  const share = await set({ protocol: 'smb' })
-  expect(rendered(share)).toContain('delete veto files = yes')
-  expect(rendered(share, 'veto files = /keep/')).not.toContain('delete veto files')
-})
