@@ -77,8 +77,7 @@ export function hasModule(name: string): boolean {
  * clients.
  */
 function comparableSections(text: string): Map<string, string> {
-  const changed =
-    /^ *(level2 oplocks|fruit:veto_appledouble|vfs mkdir use tmp name) =.*\n/gm
+  const changed = /^ *(level2 oplocks|fruit:veto_appledouble|vfs mkdir use tmp name) =.*\n/gm
   return sectionsOf(text.replaceAll(changed, ''))
 }
 
