@@ -116,10 +116,10 @@ describe.skipIf(skipped !== undefined)("an operator's input", { timeout: 240_000
     await button('Set a limit').click()
     await page.getByLabel('Hard limit').clear()
     await page.getByLabel('Hard limit').pressSequentially('1,5')
-    await button('Save').click()
+    await button('Replace the limit').click()
     await page.getByRole('alert').getByText('a comma can mark').first().waitFor()
     await page.getByLabel('Hard limit').fill('512 MB')
-    await submit('Save')
+    await submit('Replace the limit')
     expect(await gluster('volume quota home list /')).toContain('512.0MB')
   })
 
