@@ -75,7 +75,7 @@ class LivePoolTest < Minitest::Test
     assert_equal "VOLUME_NOT_FOUND", assert_raises(RequestError) { client.delete_volume(id) }.code
 
     events = new_events(feed).select { |event| event[:event_type].start_with?("VOLUME_") }
-    assert_equal %w[VOLUME_CREATE VOLUME_START VOLUME_STOP VOLUME_DELETE], events.map { |event| event[:event_type] }
+    assert_equal %w[VOLUME_CREATE VOLUME_START VOLUME_GROW VOLUME_STOP VOLUME_DELETE], events.map { |event| event[:event_type] }
     last = events.last
     assert_equal "Volume ordered was deleted.", last[:message]
     assert_in_delta Time.now, Time.iso8601(last[:timestamp]), 600
