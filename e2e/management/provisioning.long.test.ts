@@ -89,10 +89,10 @@ describe.skipIf(skipped !== undefined)('a pool of three', { timeout: 180_000 }, 
     const bricks = volume.sets.flatMap(set => set.bricks)
     expect(volume.type).toBe(type)
     expect(bricks.map(each => each.path)).toEqual(plan.bricks.map(each => each.path))
-    // Each new brick takes one page for its own state.
+    // Each new brick takes a page for its place, and one for its access rules.
     const dataOfThree = { replicate: 1, disperse: 2 }[type.split('-').at(-1)] ?? 3
     const dataBricks = (bricks.length * dataOfThree) / 3
-    expect(volume.capacity.freeBytes).toBe(plan.usableBytes - dataBricks * PAGE_BYTES)
+    expect(volume.capacity.freeBytes).toBe(plan.usableBytes - dataBricks * 2 * PAGE_BYTES)
     await call('DELETE', `/volumes/${type}`)
     for (const { path } of bricks) rmSync(path, { recursive: true, force: true })
   })
